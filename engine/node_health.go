@@ -62,6 +62,7 @@ func (n *Node) health() *health.Report {
 	}
 	wait.Wait()
 	r.Verdict = verdict.String()
+	r.NeedsPeers = n.admission.NeedsPeers()
 	r.Resources = n.headroom.report()
 	r.RefusesGrowth = n.groupsAtCeiling() > 0
 	r.Repairs = n.repairs.Found()

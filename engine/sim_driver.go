@@ -485,6 +485,9 @@ func (d *Driver) Tell(peer wire.NodeID, asker transport.Standing) transport.Stan
 	return d.n.admission.IdentityFor(peer, asker)
 }
 
+// NeedsPeers reports whether AcceptTornTail would not end the node's recovery.
+func (d controls) NeedsPeers() bool { return d.n.admission.NeedsPeers() }
+
 // AwaitsWitnesses reports whether the node runs on a copy that its peers have not confirmed yet.
 func (d controls) AwaitsWitnesses() bool { return d.n.admission.Copied() }
 

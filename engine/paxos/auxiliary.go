@@ -263,7 +263,7 @@ func (rc *recovery) heldHere(s wire.Slot, from wire.NodeID) {
 	}
 	rc.learner.advance()
 	if rc.learner.chosen < s {
-		rc.startRecovering(fmt.Sprintf("node %d reports that this node held all chosen slots up to %d, but its log has them only up to %d",
+		rc.lostRecords(fmt.Sprintf("node %d reports that this node held all chosen slots up to %d, but its log has them only up to %d",
 			from, s, rc.learner.chosen))
 	}
 }

@@ -71,11 +71,21 @@ func (rc *recovery) startRecovering(why string) {
 	rc.event(Event{Kind: EventSuspect, Reason: why})
 }
 
+// lostRecords is like startRecovering, for a peer's proof that durable records are lost. It reports the proof even if the
+// replica is recovering already, because the peer may have forgotten it by the next start.
+func (rc *recovery) lostRecords(why string) {
+	rc.startRecovering(why)
+	if !rc.state.evidence.Has(doubt.SawMissing) {
+		rc.state.add(doubt.SawMissing, why)
+		rc.event(Event{Kind: EventOutdated, Reason: why})
+	}
+}
+
 // lacksRecords is called when a peer has received a promise, a vote or a request that this replica's log lacks. An unsynced
 // log can lose those without any damage, and on a majority at once. It is then no better than a copy of a running node's.
 func (rc *recovery) lacksRecords(why string) {
 	if !rc.state.unsynced() {
-		rc.startRecovering(why)
+		rc.lostRecords(why)
 	} else if rc.state.add(doubt.SawCopy, why) {
 		rc.event(Event{Kind: EventTornTail, Reason: why})
 	}

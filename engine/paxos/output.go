@@ -93,6 +93,7 @@ const (
 	EventTornTail                      // we discarded an unfinished write (see Reason), and do not vote until EventHealed
 	EventChangeHeld                    // leader: Peer, at Addr, has caught up, and gets its vote once the engine agrees
 	EventHandedOver                    // follows EventLost if we are degraded because of Reason, and have asked Peer to lead
+	EventOutdated                      // a peer has received a record that our log lacks (see Reason); the caller must not Vouch for that log
 )
 
 var eventNames = [...]string{
@@ -101,7 +102,7 @@ var eventNames = [...]string{
 	"proposing", "not proposing", "duel", "displaced", "finishing", "collision",
 	"contact", "changing members", "members chosen", "members in force", "members changed", "members not changed",
 	"auxiliaries engaged", "auxiliaries released", "votes forgotten", "removed", "dispute", "astray",
-	"torn tail", "change held", "handed over",
+	"torn tail", "change held", "handed over", "outdated",
 }
 
 func (k EventKind) String() string { return eventNames[k] }

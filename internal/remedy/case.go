@@ -68,8 +68,12 @@ type Case struct {
 	Situation
 	Flags
 
+	NeedsPeers  bool // a peer's answer has begun the recovery, so AcceptTornTail would not end it
+	PartlyAdded bool // the node is a voter of only some groups, and the others do not answer it
+
 	// The remaining fields only appear in the text.
 	Path        string // the file or directory that Cause refers to
+	AllAnswer   bool   // every member is known to be running
 	Groups      int    // for OtherGroups, the directory's number of groups
 	Replacement string // the commands that replace the node, if the caller can spell them out
 }
@@ -99,7 +103,7 @@ type Status struct {
 	HealQuorum int
 
 	Verdict      string // the name of its doubt.Verdict; builds up to v0.6.0 report none
-	DamagedPeers int    // other voters that report Suspect without TornTail
+	DamagedPeers int    // other voters that report Suspect without TornTail, or copies that all running members cannot confirm
 	PendingPeers int    // intact voters whose addition is not in force yet, so that their answers do not count
 }
 

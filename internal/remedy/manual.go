@@ -62,7 +62,7 @@ func rareRows() []row {
 		usual("The node runs on a copy of its directory, and does not vote", Recovering).
 			with(func(c *Case) { c.Verdict = doubt.Copied }),
 		usual("The node recovers, and so do too many others", Stuck),
-		usual("The same, and the node has set its log aside", Stuck).with(func(c *Case) { c.Verdict = doubt.Lost }),
+		usual("The same, and the node has set its log aside, or a member has found its directory outdated", Stuck).with(func(c *Case) { c.Verdict = doubt.Lost }),
 	}
 }
 

@@ -220,7 +220,7 @@ func (c Case) recovering() []Step {
 	if c.Verdict >= doubt.Damaged {
 		wait = append(wait, Step{WrongDirectory, UseOriginal})
 	}
-	if c.Verdict == doubt.Damaged && c.mayBeJoining() {
+	if c.Verdict >= doubt.Damaged && c.mayBeJoining() {
 		wait = append(wait, Step{NeverAdded, JoinAgain})
 	}
 	switch {
@@ -230,10 +230,13 @@ func (c Case) recovering() []Step {
 		return append(wait, Step{OlderMembers, Upgrade}, Step{CopyCurrent, RemoveMarker})
 	case c.Verdict < doubt.Damaged:
 		return append(wait, Step{OlderMembers, Upgrade})
+	case c.PartlyAdded && c.Cause != Stuck && c.replaceable():
+		return append(wait, Step{StillWaits, Replace})
 	case c.CanRecover() && c.Cause != Stuck:
 		return wait
 	case c.Removed, c.ReadReplica, !c.CanRecover() && c.replaceable():
 		return append(wait, when(StillWaits, c.lostVotes(StartEmpty))...) // it may yet learn of a higher level
+	case c.NeedsPeers:
 	case c.Verdict == doubt.Damaged && c.NeedsAll: // a move of the directory starts this recovery too
 		return append(wait, Step{PowerLoss, AcceptTornTail}, Step{CopyCurrent, AcceptTornTail}, Step{Otherwise, Refound})
 	case c.Verdict == doubt.Damaged:

@@ -93,7 +93,7 @@ var actionTexts = [actions]string{
 
 	Add:         "add it ('paxbench members add')",
 	PutBack:     "restore the file from a copy",
-	UseOriginal: "stop it and start it on the right one",
+	UseOriginal: "stop it and start it on the directory with which it last voted",
 	Repair:      "repair the log from the other nodes' logs or from a copy ('paxbench wal repair {dir} --from DIR --from DIR')",
 	RebuildStore: "start it once with --rebuild-store while another node is running: it fetches the state from there, " +
 		"and keeps its log and its ID",
@@ -177,10 +177,9 @@ var specificTexts = map[Cause]map[Action]string{
 const startTornText = "start the node as it is: it recovers any lost votes from the other nodes before it votes again"
 
 var recoveringTexts = map[Action]string{
-	Wait:         "leave it running, and start the members that do not answer: it needs them to recover",
-	RemoveMarker: "stop this node and remove the file home from its directory",
-	AcceptTornTail: "start once with --accept-torn-tail, and without --rejoin (this has no effect if a member has " +
-		"seen a vote or a start that the directory lacks)",
+	Wait:           "leave it running, and start the members that do not answer: it needs them to recover",
+	RemoveMarker:   "stop this node and remove the file home from its directory",
+	AcceptTornTail: "start once with --accept-torn-tail, and without --rejoin",
 }
 
 // Text returns the wording of action a in this case.
@@ -188,6 +187,8 @@ func (c Case) Text(a Action) string {
 	switch {
 	case a == Replace && c.Replacement != "":
 		return "replace it: " + c.Replacement
+	case a == Wait && c.AllAnswer:
+		return "leave it running: all members are up, and it recovers once it reaches enough that are intact"
 	case a == Bootstrap && c.Join:
 		return "start it once with --bootstrap as well"
 	case a == Bootstrap && c.Peers == 1:

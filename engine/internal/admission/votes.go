@@ -117,6 +117,20 @@ func (a *Controller) Recovering(id wire.GroupID) {
 	a.publishState()
 }
 
+// Outdated saves a peer's proof that the log lacks records, so that no later start can vouch for the log.
+func (a *Controller) Outdated(why string) {
+	if a.registry == nil {
+		return
+	}
+	if err := a.registry.Outdated(why); err != nil {
+		a.c.Log.Warn("cannot save that this node has lost votes: do not start it with AcceptTornTail (--accept-torn-tail)",
+			"err", err)
+	}
+}
+
+// NeedsPeers reports whether a start with AcceptTornTail would leave the node recovering.
+func (a *Controller) NeedsPeers() bool { return a.registry != nil && a.registry.NeedsPeers() }
+
 // Recovered is called when a group has completed either kind of recovery, and has handled the given number of calls to its
 // VotesLost. If one is still on its way, the group will recover again, and the markers must stay until then.
 func (a *Controller) Recovered(id wire.GroupID, losses uint64) {

@@ -121,7 +121,7 @@ func (b *Registry) Copied() bool {
 // witnesses must have checked the copy in an earlier one. If its peers could complete the recovery, the operator must
 // also have removed Config.Home.
 func (b *Registry) acceptsVouch() bool {
-	return b.own.recoveryReason == reasonCopy && (b.c.CannotRecover || !b.copied)
+	return b.own.recoveryReason == reasonCopy && (b.c.CannotRecover || !b.behind)
 }
 
 // TrustsCopy reports whether an operator's word ends the recovery of a copied directory.

@@ -37,3 +37,26 @@ func (d *decision) reportedOutdated(s transport.Standing) bool {
 	}
 	return s.Details.Get(outdatedKey) == startName(d.identity(view{}, transport.Standing{}))
 }
+
+// saveProof is like startRecovery, for proof that the directory is outdated. A node that is recovering already saves it
+// too, unless it has a reason that no operator can overrule.
+func (d *decision) saveProof(why string) error {
+	if d.own.recoveryReason != "" && d.own.recoveryReason != reasonCopy {
+		return nil
+	}
+	return d.startRecovery(why)
+}
+
+// Outdated saves proof from outside the handshake that the directory is outdated.
+func (b *Registry) Outdated(why string) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.apply(view{}, func(d *decision) { d.verdict = d.saveProof(why) }).verdict
+}
+
+// NeedsPeers reports whether the node has a saved reason to recover that an operator's word would not overrule.
+func (b *Registry) NeedsPeers() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.own.recoveryReason != "" && !b.acceptsVouch()
+}

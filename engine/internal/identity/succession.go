@@ -60,11 +60,9 @@ func (d *decision) continueCount() error {
 	if !d.recovering || known == 0 {
 		return nil
 	}
-	if d.own.recoveryReason == "" || d.own.recoveryReason == reasonCopy { // an operator could overrule both
-		why := fmt.Sprintf("a peer knows of start %d of this node: its data directory is empty or an older copy", known)
-		if err := d.startRecovery(why); err != nil {
-			return err
-		}
+	why := fmt.Sprintf("a peer knows of start %d of this node: its data directory is empty or an older copy", known)
+	if err := d.saveProof(why); err != nil {
+		return err
 	}
 	if known == d.own.starts {
 		return nil

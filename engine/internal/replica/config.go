@@ -77,6 +77,10 @@ type Cluster interface {
 	Voted()
 	// Recovering is called when the replica starts or finishes recovering its votes.
 	Recovering(bool)
+	// Outdated saves a peer's proof that the log lacks records.
+	Outdated(why string)
+	// NeedsPeers reports whether only peers can end the recovery, and no operator.
+	NeedsPeers() bool
 	// AnyRecovering reports whether any group of this node is recovering lost votes. An unfinished write does not count.
 	AnyRecovering() bool
 	// EntryLevel returns the level of the entries that the log may hold. Without a handshake, it may lag behind Level.

@@ -268,6 +268,8 @@ func (l *Loop) recoveryEvent(e *paxos.Event) {
 		w := l.newWork()
 		w.RecoveryReason = e.Reason
 		l.out.submit(w)
+	case paxos.EventOutdated:
+		l.cluster.Outdated(e.Reason)
 	case paxos.EventTornTail:
 		l.Count.RecoveriesStarted.Inc()
 		l.log.Log(context.Background(), l.c.Routine, "recovering after an unfinished write or on a copy: this node votes "+

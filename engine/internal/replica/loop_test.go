@@ -45,6 +45,8 @@ func (stub) Fail(err error)                              { panic(err) }
 func (stub) Addr(wire.NodeID) string                     { return "" }
 func (stub) Contact(wire.NodeID, string, bool)           {}
 func (stub) Level() int                                  { return 0 }
+func (stub) Outdated(string)                             {}
+func (stub) NeedsPeers() bool                            { return false }
 func (stub) AnyRecovering() bool                         { return false }
 func (stub) ChecksReach() bool                           { return false }
 func (stub) CheckReach(wire.Member, func(string))        {}

@@ -22,7 +22,7 @@ func (l *Loop) situation(m *wire.Membership, changed bool) remedy.Situation {
 func (l *Loop) remedy(cause remedy.Cause) remedy.Remedy {
 	configs := l.core.Memberships()
 	s := l.situation(&configs[len(configs)-1], l.core.Changed())
-	return remedy.For(remedy.Case{Cause: cause, Verdict: l.Verdict(), Situation: s})
+	return remedy.For(remedy.Case{Cause: cause, Verdict: l.Verdict(), NeedsPeers: l.cluster.NeedsPeers(), Situation: s})
 }
 
 // SetVerdict publishes the verdict on the replica's votes. After Start, only the loop may call it.

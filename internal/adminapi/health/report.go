@@ -21,6 +21,8 @@ type Report struct {
 	NeedsAll bool `json:"needs_all,omitempty"`
 	// Verdict names the highest doubt.Verdict of any group. Builds up to v0.6.0 omit it.
 	Verdict string `json:"verdict,omitempty"`
+	// NeedsPeers reports that --accept-torn-tail would not end the recovery. Builds up to v0.7.0 omit it.
+	NeedsPeers bool `json:"needs_peers,omitempty"`
 
 	// Quorums lists the configurations that the groups have or are changing to. Builds up to v0.6.0 omit it.
 	Quorums Quorums `json:"quorums,omitempty"`

@@ -17,6 +17,7 @@ const (
 	SawCopy                            // the directory is a copy that may lack any number of its last votes
 	SawDamage                          // the directory shows that it may have lost acknowledged records
 	SawReport                          // a peer's answer has sent the node into recovery
+	SawMissing                         // a peer has received a record that the log lacks
 	SawLoss                            // the log was set aside, or the directory was empty
 
 	// The operator's settings.
@@ -53,6 +54,7 @@ var rules = [...]struct {
 	{SawCopy, Copied, Copied, VouchCopy},
 	{SawDamage, Damaged, Damaged, VouchLog},
 	{SawReport, Damaged, Damaged, 0},
+	{SawMissing, Damaged, Damaged, 0},
 	{SawLoss, Lost, Lost, 0},
 }
 

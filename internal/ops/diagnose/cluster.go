@@ -153,7 +153,10 @@ func (s *Status) readinessFindings(known []Finding) (all []Finding) {
 		case m.reportErr != nil:
 			add("check again. If it still fails, see the node's log", "could not be checked: %s", admin.Why(m.reportErr))
 		case m.waits() && !m.foreign:
-			do := "start the members that do not answer, and fix the problems listed above. If it still waits, "
+			do := "fix the problems listed above. If it still waits, "
+			if !s.allAnswer() {
+				do = "start the members that do not answer, and " + do
+			}
 			if s.situation(m.Node).CanRecover() || s.Leader == 0 {
 				do += "do as its message says"
 			} else {

@@ -106,7 +106,8 @@ func (s *Status) replacement(id wire.NodeID) string {
 		}
 	}
 	next += others
-	return fmt.Sprintf("start a new node, and remove the old one once the new one votes:\n"+
+	return fmt.Sprintf("start a new node, and remove the old one once the new one votes, or first if "+
+		"both have the same address:\n"+
 		"paxbench serve --node %d --data-dir DIR --listen HOST:PORT %s\npaxbench members remove %d %s",
 		next, s.joinFlags(), id, s.targetFlags())
 }

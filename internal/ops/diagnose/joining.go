@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/paxbench/paxbench/internal/adminapi/health"
 )
 
 // joinerFindings names each node that is waiting to be added or promoted.
@@ -23,11 +25,22 @@ func (s *Status) joinerFindings() (all []Finding) {
 			}
 			all = append(all, Finding{Node: j.Node,
 				What: fmt.Sprintf("node %d at %s is waiting to join: %s", j.Node, j.Addr, j.Reason),
-				Do: fmt.Sprintf("wait if it is catching up. Otherwise correct the network or its flags, or cancel it for "+
-					"good with 'members remove %d'", j.Node)})
+				Do:   s.joinerRemedy(j)})
 		}
 	}
 	return all
+}
+
+// joinerRemedy returns advice for a node that is waiting to join.
+func (s *Status) joinerRemedy(j health.Joiner) string {
+	for _, m := range s.all() {
+		if m.Addr == j.Addr && m.Node != j.Node && !m.Answers {
+			return fmt.Sprintf("it has the address of node %d. If that node is permanently lost, remove node %[1]d first:\n"+
+				"paxbench members remove %[1]d %s", m.Node, s.targetFlags())
+		}
+	}
+	return fmt.Sprintf("wait if it is catching up. Otherwise correct the network or its flags, or cancel it for "+
+		"good with 'members remove %d'", j.Node)
 }
 
 // onlyJoiners reports whether none of the nodes that answer knows a member. Status.Members then holds only those nodes and

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
@@ -75,11 +76,36 @@ func (s *Status) recoveryRemedy(m *Member) string {
 		case peer.Node == m.Node:
 		case p.Suspect && !p.TornTail:
 			st.DamagedPeers++
+		case p.Suspect && peer.waits() && s.allAnswer(): // a copy, which waits for this node in turn
+			st.DamagedPeers++
 		case m.awaitsVoter(peer.Node):
 			st.PendingPeers++
 		}
 	}
-	return advice(s.remedy(st.Case(s.situation(m.Node))))
+	c := st.Case(s.situation(m.Node))
+	c.NeedsPeers = m.report != nil && m.report.NeedsPeers
+	c.PartlyAdded = s.partlyAdded(m.Node)
+	c.AllAnswer = s.allAnswer()
+	return advice(s.remedy(c))
+}
+
+func (s *Status) allAnswer() bool {
+	return !slices.ContainsFunc(s.Members, func(m Member) bool { return !m.Answers })
+}
+
+// partlyAdded reports whether the leader knows node id as a voter of only some groups, and no change is in progress.
+func (s *Status) partlyAdded(id wire.NodeID) bool {
+	i := slices.IndexFunc(s.Members, func(m Member) bool { return m.Node == s.Leader && m.report != nil })
+	if i < 0 {
+		return false
+	}
+	r := s.Members[i].report
+	if slices.ContainsFunc(r.Groups, func(g health.Group) bool { return g.Changing }) {
+		return false
+	}
+	votes := func(q health.Quorum) bool { return slices.Contains(q.Voters, id) }
+	lacks := func(q health.Quorum) bool { return !votes(q) }
+	return slices.ContainsFunc(r.Quorums, votes) && slices.ContainsFunc(r.Quorums, lacks)
 }
 
 // awaitsVoter reports whether m knows of the addition of the given voter, and that change is not in force in group 1 yet.

@@ -27,3 +27,51 @@ func TestStuckDuringAnAddition(t *testing.T) {
 		}
 	}
 }
+
+// TestOnlyStepsThatCanWork checks that the advice for a damaged node follows what the nodes report. Each of these steps would
+// otherwise be offered where it has no effect, or be missing where nothing else helps.
+func TestOnlyStepsThatCanWork(t *testing.T) {
+	for _, c := range []struct {
+		step    string
+		damaged int
+		change  func(*Status)
+		after   bool // whether the step is offered after the change, and not before it
+	}{
+		{"--accept-torn-tail", 2, func(s *Status) { s.Members[2].report.NeedsPeers = true }, false},
+		{"--accept-torn-tail", 1, func(s *Status) {
+			s.Members[1].Status.Suspect = "its data directory is a copy"
+			s.Members[1].Status.TornTail = true
+			s.Members[1].report.Waits = "2 other members must confirm it"
+		}, true},
+		{"start the members", 1, func(s *Status) { s.Members[1].Answers = false }, true},
+		{"members remove 3", 1, func(s *Status) {
+			s.Members[0].report.Quorums = health.Quorums{{Voters: []wire.NodeID{1, 2, 3}}, {Voters: []wire.NodeID{1, 2}}}
+		}, true},
+	} {
+		s := healthyAnswers(3, func(m []admin.Replica, _ []*inspected, _ *inspection) {
+			for i := range c.damaged {
+				m[2-i].Status.Suspect = "its log is damaged"
+				m[2-i].Status.HealQuorum = 2
+			}
+		})
+		before := s.recoveryRemedy(&s.Members[2])
+		c.change(s)
+		after := s.recoveryRemedy(&s.Members[2])
+		if strings.Contains(before, c.step) == c.after || strings.Contains(after, c.step) != c.after {
+			t.Errorf("%s: the advice was\n%s\nand is\n%s", c.step, before, after)
+		}
+	}
+}
+
+// TestJoinerAtAddressOfDeadMember checks that status does not tell the operator to wait for a node that cannot be added
+// until its predecessor is removed.
+func TestJoinerAtAddressOfDeadMember(t *testing.T) {
+	s := healthyAnswers(3, func([]admin.Replica, []*inspected, *inspection) {})
+	for _, answers := range []bool{true, false} {
+		s.Members[2].Answers = answers
+		advice := s.joinerRemedy(health.Joiner{Node: 4, Addr: s.Members[2].Addr})
+		if strings.Contains(advice, "members remove 3") == answers {
+			t.Errorf("node 3 answers: %v; the advice is: %s", answers, advice)
+		}
+	}
+}
