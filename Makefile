@@ -203,7 +203,7 @@ fuzz: ## every fuzz target for FUZZTIME=30s each
 	done
 
 sim: ## simulated clusters with faults: SEEDS=10000 new schedules, or those from SEED=n on, or SEED=n REPLAY=1 one again with its trace; SIMFLAGS=--beyond for losses beyond survival
-	$(GO) run ./cmd/paxbench sim $(if $(REPLAY),--trace --seed $(or $(SEED),1),--seeds $(SEEDS) $(if $(SEED),--seed $(SEED),--fresh)) $(SIMFLAGS)
+	$(GO) run ./cmd/paxbench sim $(if $(REPLAY),--trace --seed $(or $(SEED),1),--seeds $(SEEDS) --findings 100 $(if $(SEED),--seed $(SEED),--fresh)) $(SIMFLAGS)
 
 monkey: ## an operator's commands and mistakes against real processes: SEQUENCES=50 new ones, or those from SEED=n on; see internal/test/monkey
 	TEST_LONG=1 $(GO) test -count 1 -timeout 0 -parallel 6 -v -run '^TestMonkey$$' ./internal/test/monkey \

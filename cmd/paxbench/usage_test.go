@@ -453,7 +453,7 @@ var reviewed = map[string]string{
 	"refound":   "from to node cluster-id peers copy yes epoch-margin",
 	"inspect":   "records format",
 	"repair":    "from dry-run",
-	"sim":       "seeds seed fresh nodes workers findings explore explore-only explore-memory explore-states explore-ends beyond trace",
+	"sim":       "seeds seed fresh nodes workers findings production explore explore-only explore-memory explore-states explore-ends beyond trace",
 	"bash":      "no-descriptions", "zsh": "no-descriptions", "fish": "no-descriptions", "powershell": "no-descriptions",
 	"benchmarks": "output readme record rounds only flags",
 }

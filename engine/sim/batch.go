@@ -13,11 +13,13 @@ import (
 
 // Batch describes a series of simulation runs, called schedules, with consecutive seeds.
 type Batch struct {
-	First   uint64 // first seed
-	Seeds   uint64 // number of schedules; see Run for when there are more
-	Nodes   int    // see Options
-	Beyond  bool   // see Options
-	Workers int    // number of schedules to run in parallel; the default is 1
+	First  uint64 // first seed
+	Seeds  uint64 // number of schedules; see Run for when there are more
+	Nodes  int    // see Options
+	Beyond bool   // see Options
+	// Production is as in Options. Such a batch does not insist on the events in Vital, because many need other settings.
+	Production bool
+	Workers    int // number of schedules to run in parallel; the default is 1
 	// Again sets how often determinism (S16) is checked: one schedule in every Again is run twice, and must produce the
 	// same trace both times. The default is 100.
 	Again uint64
@@ -200,7 +202,7 @@ func (r *batchRun) reportProgress(over <-chan struct{}) {
 // missing returns the required events (see Vital) whose count in c is zero. It returns nil for clusters of one or two
 // nodes, because some of the events occur only in a cluster that can tolerate a failure.
 func (b *Batch) missing(c Counts) (names []string) {
-	if b.Nodes == 1 || b.Nodes == 2 {
+	if b.Nodes == 1 || b.Nodes == 2 || b.Production {
 		return nil
 	}
 	vital := Vital
@@ -218,7 +220,7 @@ func (b *Batch) missing(c Counts) (names []string) {
 // play runs one schedule. If the seed is a multiple of b.Again, play runs the schedule twice and compares the traces
 // (S16).
 func (b *Batch) play(seed uint64) *Result {
-	o := Options{Seed: seed, Nodes: b.Nodes, Beyond: b.Beyond, Knobs: b.knobs}
+	o := Options{Seed: seed, Nodes: b.Nodes, Beyond: b.Beyond, Production: b.Production, Knobs: b.knobs}
 	r := Run(o)
 	if r.Violation == nil && seed%b.Again == 0 {
 		r.Counts["schedules played twice"]++

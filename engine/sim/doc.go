@@ -29,6 +29,7 @@
 //	liveness.go   last phase: progress and final state
 //	lease.go      lease checks
 //	nemesis.go    faults
+//	production.go the configuration that half of the schedules have, and the known halts outside it
 //	recovery.go   nodes that lose votes, and what "chosen" means then
 //	dataloss.go   bad sectors and wiped directories
 //	power.go      power losses
@@ -249,10 +250,10 @@
 //   - The old cluster's nodes do not run after a disaster, and the recovery itself is not interrupted.
 //   - Every node runs this build's code, so a cluster is at level 0 or at the highest. "make upgrade-test" has the others.
 //   - A request for a peer's identity takes no time.
-//   - A vote that a peer has seen obliges a node to notice its rollback only in Multi-Paxos with fixed members, and before
-//     its first recovery. A later start or incarnation counts in every mode.
-//   - The operator has no backups, and uses Rejoin in place of RebuildStore. When the faults end, the simulator itself
-//     stops or empties the nodes to which the manual promises no recovery (retireUnrecoverable).
+//   - A vote that a peer has seen obliges a node to notice its rollback only in Multi-Paxos while no member changes,
+//     and before its first recovery. A later start or incarnation counts in every mode.
+//   - The operator has no backups, and uses Rejoin in place of RebuildStore. Outside production, the simulator itself
+//     stops or empties the nodes to which the manual promises no recovery, when the faults end (retireUnrecoverable).
 //   - When every node has damage in a different place (F24), the simulator only checks the refusal to start. The tests
 //     of engine/wal cover the repair, short writes, and crashes at every single file operation.
 //   - Each step (Turn, Apply, Job and so on) is atomic, except that a crash can interrupt it at a file operation.

@@ -41,6 +41,7 @@ type Knobs struct {
 	Most      int  // maximum number of nodes, including those that join later
 
 	unattended bool // whether the nodes run with Config.Unattended
+	strict     bool // whether they run with Config.StrictTornTail
 	grows      bool // whether two voters are added before the fault phase, and the members stay the same during it
 
 	IDs          []wire.NodeID // the IDs of those nodes as they join, the initial ones ascending; the default is 1 to Most
@@ -117,7 +118,7 @@ func pick[T any](r *rand.Rand, of ...T) T { return of[r.IntN(len(of))] }
 
 var always = wal.Policy{Mode: wal.Always}
 
-func pickKnobs(r *rand.Rand, nodes int) Knobs {
+func pickKnobs(r *rand.Rand, nodes int, production bool) Knobs {
 	k := Knobs{
 		Nodes:   pick(r, 3, 3, 3, 3, 3, 3, 5, 5, 1),
 		Groups:  pick(r, 1, 1, 1, 1, 1, 1, 2, 3),
@@ -176,6 +177,12 @@ func pickKnobs(r *rand.Rand, nodes int) Knobs {
 		Standing: r.IntN(3) > 0,
 		Every:    pick(r, 50*time.Millisecond, 150*time.Millisecond, 400*time.Millisecond),
 	}
+	if production {
+		k.Mode = paxos.ModeMulti
+		k.Learn = paxos.LearnOne
+		k.Fsync = always
+		k.Standing = true
+	}
 	if k.Mode == paxos.ModeFast && k.Nodes == 3 && r.IntN(2) == 0 {
 		// With three nodes, a fast quorum needs every node, so the hard cases of collision recovery never occur.
 		k.Nodes = 4 + r.IntN(2)
@@ -184,7 +191,7 @@ func pickKnobs(r *rand.Rand, nodes int) Knobs {
 		k.Nodes = nodes
 	}
 	k.Learn = min(k.Learn, paxos.Learn(k.Nodes))
-	if r.IntN(4) == 0 {
+	if r.IntN(4) == 0 && !production {
 		k.Quorums.Prepare = 1 + r.IntN(k.Nodes)
 		k.Quorums.Accept = k.Nodes - k.Quorums.Prepare + 1 + r.IntN(k.Quorums.Prepare)
 	}
@@ -381,7 +388,7 @@ var Vital = append(faultNames(),
 	"queries in the background", "directories moved", "reboots with relaxed fsync",
 	"reboots that lost acknowledged records", "starts without the volume", "intact volumes returned",
 	"logs set aside unattended", "logs kept for a repair", "starts without access refused",
-	"levels raised", "versions raised", "states migrated",
+	"unfinished writes taken for damage", "levels raised", "versions raised", "states migrated",
 	"hashes sent", "copies detected", "salted sessions", "inline iterations",
 	"links filled", "pieces of frames", "frames refused by a full link",
 	"leader jobs", "clusters refounded", "clusters restored", "snapshots installed from before a recovery",

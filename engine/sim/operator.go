@@ -331,7 +331,8 @@ func (w *world) noteProposed(m wire.Membership) {
 }
 
 // retireUnrecoverable permanently stops the nodes that have lost votes and cannot recover them. The cluster must carry
-// on without them. A node that has never been a voter is restarted on an empty directory instead.
+// on without them. A node that has never been a voter is restarted on an empty directory instead. In production, it
+// acts only on a node whose remedy has made the operator give it up.
 func (w *world) retireUnrecoverable() {
 	for _, p := range w.procs {
 		s := &p.lossState
@@ -343,6 +344,7 @@ func (w *world) retireUnrecoverable() {
 			s.recovering != 0 && (s.lostData || p.hasLostMarker() || s.olderCopy && w.votersChanged)
 		switch {
 		case p.lost || !stuck || p.mayRecover():
+		case w.k.isProduction() && !p.staysDown:
 		case !p.mayVote():
 			p.startAsNew()
 		default:

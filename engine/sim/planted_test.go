@@ -16,7 +16,7 @@ import (
 // TestPlanted checks that the simulator still detects bugs. It enables each bug of package wire/plant in turn and
 // requires some schedule to report a violation. The same schedule must pass without the bug.
 func TestPlanted(t *testing.T) {
-	const most = 10_000 // As many seeds as "make sim" runs. Two of the bugs show up only once in about 2,000 schedules.
+	const most = 20_000 // Two of the bugs show up only once in several thousand schedules.
 	var found []finding
 	bugs := plant.All()
 	for _, bug := range bugs {

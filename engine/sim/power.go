@@ -64,6 +64,10 @@ func (p *proc) loseUnsynced(loss vfs.Loss, seed uint64) {
 	s.lostPower = true
 	s.garbled = s.garbled || loss == vfs.KeepGarbage
 	p.disk.mem.PowerLoss(loss, seed)
+	if w.k.strict && p.hasUnfinishedWrite(p.disk.mem.Clone()) {
+		s.garbled = true
+		w.counts["unfinished writes taken for damage"]++
+	}
 	p.disk.unsynced = false
 	clear(p.disk.dirty)
 	for _, o := range w.oracles { // an interrupted commit of a store may have survived

@@ -142,7 +142,7 @@ func (p *proc) config(bootstrap bool) engine.Config {
 		LeaseDrift: drift(k.Lease), Groups: k.Groups, Fsync: k.Fsync, Window: k.Window, BatchBytes: k.BatchBytes,
 		BatchDelay: k.BatchDelay, Compress: k.Compress, QueueBytes: k.QueueBytes,
 		SnapshotBytes: k.SnapshotBytes, RetainBytes: k.RetainBytes, AcceptTornTail: p.acceptTorn && !p.rejoin,
-		Rejoin: p.rejoin, Unattended: unattended, StretchLog: p.w.o.Seed%3 == 0,
+		Rejoin: p.rejoin, Unattended: unattended, StrictTornTail: k.strict, StretchLog: p.w.o.Seed%3 == 0,
 		StateMachineVersion: p.build, HoldUpgrade: p.holdsUpgrade(), Logger: p.logger(),
 		KeepSlowLeader: !p.w.comparesSpeeds() || p.oldBuild,
 	}
@@ -602,6 +602,7 @@ func (p *proc) crash(power bool) {
 func (p *proc) stop() {
 	p.w.note(p.id, 0, "stop", 0, 0, 0)
 	p.w.injected("orderly stops")
+	p.disk.held = false
 	err := p.close(p.d)
 	p.disk.unsynced = false
 	p.fs.dead, p.port.dead = true, true
@@ -613,7 +614,8 @@ func (p *proc) stop() {
 		return
 	}
 	p.disk.mem.Reboot()
-	if err != nil && !injected {
+	commitFailed := p.onDisk() && p.disk.held // even a transient error is fatal for a store (F15)
+	if err != nil && !injected && !commitFailed {
 		p.w.fail("S15", p.id, 0, "does not close: %v", err)
 	}
 }

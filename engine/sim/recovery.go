@@ -176,7 +176,8 @@ func (p *proc) onRecoveryEvent(g wire.GroupID, e *paxos.Event) {
 // torn tail, and a power loss only an unfinished write. That write is ambiguous if all that it lacks is a single bit.
 func (p *proc) checkTail(v wal.Verdict) {
 	s := &p.lossState
-	s.tornByPower = s.tornByPower || v.Torn && !v.Unfinished && s.lostPower
+	damaged := v.Torn && (!v.Unfinished || p.w.k.strict)
+	s.tornByPower = s.tornByPower || damaged && s.lostPower
 	if v.Torn && !((v.Unfinished || v.Ambiguous) && s.lostPower) && !s.garbled && !s.lostData && !s.olderCopy && !s.unaware {
 		p.w.fail("S15", p.id, 0, "finds a torn tail on an intact disk (power loss: %v): %v", s.lostPower, v)
 	}

@@ -93,11 +93,15 @@ func (r *replica) remedy() remedy.Remedy {
 	p, own, members := r.p, r.d.Status(), r.o.newest()
 	st := remedy.Status{Suspect: true, TornTail: own.TornTail, HealQuorum: own.HealQuorum}
 	st.Verdict = hidden.In(r.d).Verdict()
+	allAnswer := !slices.ContainsFunc(members.Members, func(m wire.Member) bool { return p.w.proc(m.Node).d == nil })
 	for _, q := range p.w.procs {
 		if q == p || q.d == nil || !members.Has(q.id) {
 			continue
 		}
-		if peer := q.reps[r.o.g-1].d.Status(); peer.Suspect != "" && !peer.TornTail {
+		peer := q.reps[r.o.g-1].d.Status()
+		damaged := peer.Suspect != "" && !peer.TornTail
+		unconfirmed := allAnswer && hidden.In(q.d).AwaitsWitnesses()
+		if damaged || unconfirmed {
 			st.DamagedPeers++
 		} else if r.awaitsVoter(q.id) {
 			st.PendingPeers++
@@ -105,7 +109,19 @@ func (r *replica) remedy() remedy.Remedy {
 	}
 	c := st.Case(r.situation(own.HealQuorum))
 	c.FixedMembers = p.w.k.fixesMembers()
+	c.NeedsPeers = hidden.In(p.d).NeedsPeers()
+	c.PartlyAdded = p.groupsAsVoter() > 0 && p.groupsAsVoter() < len(p.w.oracles)
 	return remedy.For(c)
+}
+
+// groupsAsVoter returns the number of groups that list p as a voter.
+func (p *proc) groupsAsVoter() (n int) {
+	for _, o := range p.w.oracles {
+		if o.newest().Has(p.id) {
+			n++
+		}
+	}
+	return n
 }
 
 // awaitsVoter reports whether the replica knows of the given voter's addition, and that change is not in force yet.
@@ -155,7 +171,7 @@ func (p *proc) holds(c remedy.Condition) bool {
 	case remedy.MembersChanged:
 		return p.w.votersChanged
 	case remedy.NeverAdded:
-		return !p.mayVote()
+		return !p.mayVote() || p.w.nemesis.over && p.groupsAsVoter() == 0 // an addition with an unknown outcome is not listed
 	case remedy.StillWaits:
 		return p.w.nemesis.over && !p.mayRecover() // which saves simulating the minute
 	}
@@ -249,8 +265,8 @@ func (p *proc) connectMembers() {
 	}
 }
 
-// retryUnattended reports whether the operator still leaves the node to its supervisor. After membership changes, its
-// damaged directory may no longer name enough peers. Without the cluster UUID, it cannot tell who its peers are.
+// retryUnattended reports whether the operator still leaves the node to its supervisor. Without the cluster UUID,
+// it cannot tell who its peers are.
 func (p *proc) retryUnattended() bool {
 	w := p.w
 	if w.nemesis.over {
@@ -259,7 +275,7 @@ func (p *proc) retryUnattended() bool {
 	if p.restarts <= restartsMax {
 		return true
 	}
-	if p.savedIdentity().UUID != 0 && !w.k.Changes && p.reachesIntactQuorum() {
+	if p.savedIdentity().UUID != 0 && w.member(p) && p.reachesLedQuorum() {
 		w.fail("L5", p.id, 0, "does not recover by itself, although a quorum of intact nodes runs: %s", w.roles())
 	}
 	return false
@@ -268,7 +284,7 @@ func (p *proc) retryUnattended() bool {
 // giveUp leaves the node stopped, so that it can be replaced. That is a violation if the manual promises its recovery.
 func (p *proc) giveUp(r remedy.Remedy) {
 	w := p.w
-	if p.mayRecover() && !w.k.Changes && !w.k.needsAll() {
+	if p.mayRecover() && !w.k.needsAll() {
 		w.fail("S15", p.id, 0, "could recover, but its remedy is: %v", r)
 	}
 	if p.d != nil {

@@ -1,11 +1,13 @@
 package sim
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -40,6 +42,7 @@ func TestOlderDirectories(t *testing.T) {
 func TestRolledBackReadReplica(t *testing.T) {
 	for _, c := range []struct{ added, changed, asNew bool }{{true, false, false}, {true, true, true}, {false, false, true}} {
 		w := leaseWorld(t)
+		w.k.Upgrade = true // in production, only a remedy does that
 		p := w.proc(4)
 		for _, o := range w.oracles {
 			if c.added {
@@ -146,5 +149,31 @@ func TestSlowGroupKeepsNodeRecovering(t *testing.T) {
 	}
 	if w.counts["suspects"] != 1 || p.d.Tell(2, transport.Standing{}).Flags&transport.Suspect == 0 {
 		t.Errorf("%d groups have begun to recover, and the node does not say that it is recovering", w.counts["suspects"])
+	}
+}
+
+// TestProofDuringRecoveryIsSaved damages an acknowledged vote, which the leader reports to a node that is recovering already.
+// Unless the node saves that proof, its next start with AcceptTornTail votes without the lost vote.
+func TestProofDuringRecoveryIsSaved(t *testing.T) {
+	w := calmWorld(t)
+	w.clientsActive = false
+	w.runUntil(w.now+int64(time.Second), nil)
+	leader := w.leaderOf(w.oracles[0])
+	followers := slices.DeleteFunc(slices.Clone(w.procs), func(p *proc) bool { return p == leader })
+	p := followers[0]
+	w.nemesis.damageLogTail(p)
+	followers[1].crash(false)
+	p.start(false)
+	w.runUntil(w.now+int64(time.Second), nil)
+	if !hidden.In(p.d).NeedsPeers() {
+		t.Error("the node reports that AcceptTornTail would end its recovery")
+	}
+	leader.crash(false)
+	p.crash(false)
+	p.acceptTorn = true
+	p.start(false)
+	w.runUntil(w.now+int64(time.Second), nil)
+	if p.reps[0].d.Status().Suspect == "" {
+		t.Error("AcceptTornTail has ended the recovery")
 	}
 }

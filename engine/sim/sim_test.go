@@ -200,7 +200,7 @@ func TestViolationIsReported(t *testing.T) {
 	w.close()
 }
 
-// TestChanges runs schedules that change the membership under faults, which only one default schedule in six does. It
+// TestChanges runs schedules that change the membership under faults, which only some default schedules do. It
 // checks that only members' votes count, that every node adopts the new configuration, and that every change finishes.
 func TestChanges(t *testing.T) {
 	testlong.Slow(t)

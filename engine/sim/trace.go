@@ -75,6 +75,9 @@ func (log logWriter) Write(line []byte) (int, error) {
 
 // logReplicas reports each replica's state. Events alone rarely show why a cluster hangs.
 func (w *world) logReplicas() {
+	for _, o := range w.oracles {
+		w.o.Log(fmt.Sprintf("group %d has had the members %v", o.g, o.configs))
+	}
 	for _, p := range w.procs {
 		w.o.Log(fmt.Sprintf("node %d has the losses %+v; its last refused handshake: %v", p.id, p.lossState, p.refusal))
 		saved, _ := vfs.ReadFile(p.disk.mem, p.identityFile()) // it may have none

@@ -63,6 +63,16 @@ func (t *port) Hello(addr string) (welcome []byte, err error) {
 	return welcome, err
 }
 
+// JoinVia implements recovery.Greeter. If the members can change, it lists all voters, as the manual advises.
+func (t *port) JoinVia() (addrs []string) {
+	if w := t.p.w; w.k.Changes {
+		for _, m := range w.oracles[0].newest().Members {
+			addrs = append(addrs, w.proc(m.Node).addr)
+		}
+	}
+	return addrs
+}
+
 // reachablePeers returns the nodes that p can ask, by whether they are recovering.
 func (p *proc) reachablePeers() (intact, recovering []wire.NodeID) {
 	for _, q := range p.w.procs {
@@ -87,6 +97,24 @@ func (p *proc) reachesIntactQuorum() bool {
 	}
 	o := p.w.oracles[0]
 	return slices.ContainsFunc(o.configs, func(m wire.Membership) bool { return o.isRecoveryQuorum(peers, &m) })
+}
+
+// reachesLedQuorum reports whether the manual promises that p sets a damaged log aside by itself: a recovery quorum of the
+// present members is intact in every group, and has a leader.
+func (p *proc) reachesLedQuorum() bool {
+	c := paxos.Config{Quorums: p.w.k.Quorums}
+	led := 0
+	for _, m := range p.w.oracles[0].newest().Members {
+		c.Nodes = append(c.Nodes, m.Node)
+		q := p.w.proc(m.Node)
+		if !p.reachesBothWays(q) || q.lossState.recovering != 0 {
+			continue
+		}
+		if leader := q.reps[0].d.Status().Leader; leader != 0 && leader != p.id {
+			led++
+		}
+	}
+	return led >= c.HealQuorum()
 }
 
 // noteLogSetAside is called when a starting node gives up its log. Without an operator's word, it may do so only if it

@@ -23,6 +23,9 @@ type Options struct {
 	// at least three nodes and forces the fsync policy "always".
 	Beyond bool
 
+	// Production gives the schedule the configuration for production, which half of the seeds have anyway.
+	Production bool
+
 	// Log, if not nil, is called for each line of the nodes' logs, and after a violation for each replica's status.
 	Log func(line string)
 }
@@ -166,7 +169,11 @@ func (w *world) violation(x any) *Violation {
 
 // fail reports a violated property and ends the schedule by panicking.
 func (w *world) fail(property string, node wire.NodeID, slot wire.Slot, format string, args ...any) {
-	panic(&Violation{Property: property, Node: node, Slot: slot, Detail: fmt.Sprintf(format, args...)})
+	v := &Violation{Property: property, Node: node, Slot: slot, Detail: fmt.Sprintf(format, args...)}
+	if row := w.knownHalt(v); row != "" {
+		w.leavePromises("known halts (" + row + ")")
+	}
+	panic(v)
 }
 
 // One in fillEvery schedules fills the links instead of injecting faults. It is a prime, because other settings also
@@ -181,16 +188,21 @@ func newWorld(o Options) *world {
 	if o.Beyond && o.Nodes == 0 {
 		o.Nodes = 3 + 2*w.rng.IntN(2)
 	}
-	w.k = pickKnobs(w.rng, o.Nodes)
 	own := o.Knobs == nil && !o.Beyond // the settings below could conflict with a caller's settings or with Beyond
+	production := o.Production || own && wantsProduction(o.Seed)
+	w.k = pickKnobs(w.rng, o.Nodes, production)
 	if own {
-		w.k.pickLinks(o.Seed, o.Nodes == 0 && o.Seed%fillEvery == fillEvery-1)
+		w.k.pickLinks(o.Seed, o.Nodes == 0 && !o.Production && o.Seed%fillEvery == fillEvery-1)
 	}
 	if own && w.k.Writers == 0 {
 		w.k.pickOperations(o.Seed)
-		w.k.pickAuxiliary(o.Seed)
+		if !production {
+			w.k.pickAuxiliary(o.Seed)
+			w.k.pickUpgrade(o.Seed)
+		}
 		w.k.pickAdaptive(o.Seed)
-		if w.k.pickUpgrade(o.Seed); w.k.Upgrade { // the older build has no flow control
+		w.k.pickStrict(o.Seed)
+		if w.k.Upgrade { // the older build has no flow control
 			w.k.Bandwidth = max(w.k.Bandwidth, 100e6)
 		}
 		w.k.pickWorkloads(o.Seed)
@@ -215,6 +227,9 @@ func newWorld(o Options) *world {
 		w.k.IDs = append(w.k.IDs, wire.NodeID(id+1))
 	}
 	w.counts = Counts{}
+	if w.k.isProduction() {
+		w.counts["schedules for production"]++
+	}
 	w.k.Limits.Frame = frameMax(&w.k)
 	w.populate()
 	return w

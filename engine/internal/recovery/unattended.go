@@ -46,6 +46,9 @@ func (l *Loader) MayRejoinUnattended(seeds []string) bool {
 	if !c.RecoversUnattended() {
 		return false
 	}
+	if l.Greeter != nil {
+		seeds = append(seeds, l.Greeter.JoinVia()...)
+	}
 	return l.awaitWelcomes(append(l.peerAddrs(dir), seeds...), l.haveRecoveryQuorum)
 }
 
@@ -85,6 +88,8 @@ func (w peerWelcome) intact() bool {
 type Greeter interface {
 	// Hello returns the engine.Welcome, in JSON, with which the node at addr answers a client of group 1.
 	Hello(addr string) ([]byte, error)
+	// JoinVia stands in for Config.JoinVia, which needs TCP.
+	JoinVia() []string
 }
 
 // awaitWelcomes polls the peers at addrs until the answers of one round are enough, and reports whether they were. Two

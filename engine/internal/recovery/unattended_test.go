@@ -21,6 +21,8 @@ import (
 // greeters holds the answer at each address.
 type greeters map[string]*peerWelcome
 
+func (greeters) JoinVia() []string { return nil }
+
 func (g greeters) Hello(addr string) ([]byte, error) {
 	if g[addr] == nil {
 		return nil, errors.New("no answer")

@@ -3,6 +3,7 @@ package simulate
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -28,6 +29,7 @@ type simConfig struct {
 	beyond        bool
 	one           bool // run a single schedule: --seed was given without --seeds
 	fresh         bool
+	production    bool
 
 	explore       string // name of the scope to explore
 	exploreOnly   string // comma-separated properties to check
@@ -120,6 +122,8 @@ command that reproduces the schedule.`,
 		{Name: "beyond", Value: &c.beyond,
 			Usage: "end each schedule with unsurvivable data loss; the cluster must halt without contradicting a " +
 				"chosen value"},
+		{Name: "production", Value: &c.production, Ignored: explores,
+			Usage: "give every schedule the configuration for production, instead of half of them"},
 		{Name: "findings", Value: &c.maxViolations, Default: 1, Ignored: single,
 			Usage: "stop after this many schedules with a violation"},
 		{Name: "workers", Value: &c.workers, Default: runtime.GOMAXPROCS(0), Ignored: single,
@@ -142,7 +146,7 @@ command that reproduces the schedule.`,
 
 // simOne runs a single schedule.
 func (a *app) simOne(c *simConfig) error {
-	o := sim.Options{Seed: c.seed, Nodes: c.nodes, Beyond: c.beyond}
+	o := sim.Options{Seed: c.seed, Nodes: c.nodes, Beyond: c.beyond, Production: c.production}
 	if c.trace {
 		o.Trace = func(line string) { fmt.Fprintln(a.Stdout(), line) }
 		o.Log = o.Trace
@@ -165,13 +169,13 @@ func (a *app) simMany(c *simConfig) error {
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	fmt.Fprintf(a.Stderr(), "seeds %d to %d\n", c.seed, c.seed+c.seeds-1)
 	b := sim.Batch{First: c.seed, Seeds: c.seeds, Nodes: c.nodes, Beyond: c.beyond, Workers: c.workers,
-		Most: c.maxViolations, Stop: stop}
+		Most: c.maxViolations, Stop: stop, Production: c.production}
 	reported := map[uint64]bool{}
 	b.Progress = func(s *sim.Summary) {
 		for _, v := range s.Found {
 			if !reported[v.Seed] {
 				reported[v.Seed] = true
-				fmt.Fprintf(a.Stderr(), "VIOLATED %v\nagain: %s\n", v, ReproCommand(v.Seed, c.nodes, c.beyond))
+				fmt.Fprintf(a.Stderr(), "VIOLATED %v\nagain: %s\n", v, c.again(v))
 			}
 		}
 		var m runtime.MemStats
@@ -191,10 +195,11 @@ func (a *app) simMany(c *simConfig) error {
 	}
 	if len(s.Found) > 1 {
 		for _, v := range s.Found[1:] {
-			fmt.Fprintf(a.Stdout(), "VIOLATED %v\nagain: %s\n", v, ReproCommand(v.Seed, c.nodes, c.beyond))
+			fmt.Fprintf(a.Stdout(), "VIOLATED %v\nagain: %s\n", v, c.again(v))
 		}
 	}
 	if err := a.simVerdict(c, s.Violation, true); err != nil {
+		fmt.Fprint(a.Stdout(), byProperty(s.Found))
 		return err
 	}
 	if len(s.Missing) > 0 && s.Schedules >= sim.VitalSpan {
@@ -222,8 +227,32 @@ func (a *app) simVerdict(c *simConfig, v *sim.Violation, trace bool) error {
 			fmt.Fprintln(a.Stdout(), line)
 		}
 	}
-	fmt.Fprintf(a.Stdout(), "VIOLATED %v\nagain: %s\n", v, ReproCommand(v.Seed, c.nodes, c.beyond))
+	fmt.Fprintf(a.Stdout(), "VIOLATED %v\nagain: %s\n", v, c.again(v))
 	return cli.Exit(cli.ExitViolated, nil)
+}
+
+// byProperty returns a line for each violated property, with its seeds. A single violation needs no such summary.
+func byProperty(found []*sim.Violation) (lines string) {
+	if len(found) < 2 {
+		return ""
+	}
+	seeds := map[string][]uint64{}
+	for _, v := range found {
+		seeds[v.Property] = append(seeds[v.Property], v.Seed)
+	}
+	for _, property := range slices.Sorted(maps.Keys(seeds)) {
+		lines += fmt.Sprintf("%s: %d of %d violations, seeds %v\n", property, len(seeds[property]), len(found), seeds[property])
+	}
+	return lines
+}
+
+// again returns the command that repeats the schedule of v.
+func (c *simConfig) again(v *sim.Violation) string {
+	command := ReproCommand(v.Seed, c.nodes, c.beyond)
+	if c.production {
+		command += " --production"
+	}
+	return command
 }
 
 // invocation returns the command that started this program, so that commands printed in messages can be pasted into the
