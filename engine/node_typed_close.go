@@ -12,7 +12,7 @@ import (
 func (n *Node) drainTyped() {
 	groups := slices.DeleteFunc(slices.Clone(n.groups), func(g *Group) bool { return !g.applier.SavesAtClose() })
 	for _, g := range groups {
-		g.applier.HoldCommands()
+		g.applier.BeginClose()
 		g.loop.Nudge()
 	}
 	ctx, cancel := n.within(n.closeTimeout / 5)

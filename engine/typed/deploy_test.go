@@ -242,6 +242,49 @@ func TestRiseNeedsEqualStates(t *testing.T) {
 	}
 }
 
+// Equal results must not confirm a large state that has dropped a value, and an equal state must.
+func TestLargeStateIsConfirmed(t *testing.T) {
+	type state[A any] struct {
+		Bulk    []byte
+		Account A
+	}
+	bulk := bytes.Repeat([]byte{1}, recommendedBytes)
+	next := func(keptShare int) program {
+		return bank(1, 0, func(*state[widerAccount], Env) {}, func(s *state[widerAccount], _ Env, n int) int {
+			s.Account = widerAccount{Sum: keptShare * n, New: n}
+			return 0
+		})
+	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, false, bank(0, 0, nil, func(s *state[account], _ Env, n int) int {
+			*s = state[account]{bulk, account{n}}
+			return 0
+		}))
+		c.add(0, 0)
+		check(t, c.restartAll(c.next))
+		c.add(1, 0)
+		c.crash(1)
+		expectError(t, c.deploy(next(0), 1), "computes another state")
+		check(t, c.deploy(next(1), nodeIDs...))
+		c.awaitVersion(1)
+	})
+}
+
+// A restore must not excuse dropped values once the old build has served.
+func TestLateMemberLongAfterRestore(t *testing.T) {
+	withOldData(t, func(t *testing.T, c *cluster) {
+		c.restore()
+		check(t, c.restartAll(plainBank))
+		c.add(1, 6)
+		c.Close()
+		check(t, c.openAll(movedBank, 1, 2))
+		c.add(1, 1)
+		expectError(t, c.deploy(movedBank, 3), "start the previous build")
+		check(t, c.restartAll(plainBank))
+		c.add(0, 7)
+	}, 3)
+}
+
 // A migration that depends on a map's order must be refused.
 func TestMigrationVaries(t *testing.T) {
 	m, _ := start(New[map[int]int]().Migrate(1, func(s *map[int]int, _ Env) {

@@ -49,16 +49,29 @@ func (a *Controller) sample(g *group, urgent bool) {
 	g.Sample(urgent, func(samples []health.Sample) { a.sendHashes(g, samples) })
 }
 
-// requestHashes makes all replicas send their samples now. The request is a zero sample, which older builds ignore.
-func (a *Controller) requestHashes(g *group) {
-	a.broadcastHashes(g, []health.Sample{{}})
-	a.sample(g, true)
+// A request for hashes is a single sample of slot 0. Its Hash is one of these.
+const (
+	askUsual  = 0
+	askStates = 1 // of a typed state, even if commands must wait long for them; builds up to v0.7.0 ignore it
+)
+
+// requestHashes makes all replicas send their samples now.
+func (a *Controller) requestHashes(g *group, ask uint64) {
+	request := []health.Sample{{Hash: ask}}
+	a.broadcastHashes(g, request)
+	a.receiveHashes(g, a.c.Node, request)
 }
 
 func (a *Controller) receiveHashes(g *group, from wire.NodeID, samples []health.Sample) {
-	if !slices.Equal(samples, []health.Sample{{}}) {
+	states := slices.Equal(samples, []health.Sample{{Hash: askStates}})
+	if !states && !slices.Equal(samples, []health.Sample{{Hash: askUsual}}) {
 		a.compareHashes(g, from, samples)
-	} else if !a.c.Auxiliary {
+		return
+	}
+	if states && a.build.digest != "" {
+		g.Build().SampleStatesFor(compareWait)
+	}
+	if !a.c.Auxiliary {
 		a.sample(g, true)
 	}
 }
@@ -104,7 +117,9 @@ func (a *Controller) compareHashes(g *group, from wire.NodeID, samples []health.
 			delete(h.differs, id)
 			if a.build.digest != "" && id != a.c.Node {
 				h.matched = true
-				g.Build().Matched(slot)
+				if own := h.samples[a.c.Node]; !own[len(own)-1].Results {
+					g.Build().Matched(slot)
+				}
 			}
 		}
 	}
@@ -169,8 +184,9 @@ type comparison struct {
 // requestPauseMin is the first pause between two requests for hashes. The pauses double.
 const requestPauseMin = 50 * time.Millisecond
 
-// compare takes a step in a comparison, and counts the peers that have the same hash, and another one.
-func (a *Controller) compare(g *group, c *comparison, peers []wire.NodeID) (equal, different int) {
+// compare takes a step in a comparison, and counts the peers that match and the peers that differ. states says that the
+// results of a large state are not enough.
+func (a *Controller) compare(g *group, c *comparison, peers []wire.NodeID, states bool) (equal, different int) {
 	now := a.host.Now()
 	if c.since == 0 {
 		*c = comparison{since: max(g.Applied(), 1), began: now, askAt: now}
@@ -180,7 +196,10 @@ func (a *Controller) compare(g *group, c *comparison, peers []wire.NodeID) (equa
 	}
 	if now >= c.askAt && len(peers) > 0 && a.EntryLevel() >= feature.HashExchange {
 		c.askAt = now + max(now-c.began, int64(requestPauseMin))
-		a.requestHashes(g)
+		if states {
+			a.requestHashes(g, askStates)
+		}
+		a.requestHashes(g, askUsual) // also for the builds that ignore askStates
 	}
 	return g.hashes.tally(a.c.Node, peers, c.since)
 }

@@ -3,7 +3,6 @@ package admission
 import (
 	"fmt"
 
-	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 )
@@ -16,11 +15,7 @@ func (a *Controller) BuildReport() (r health.Build) {
 	noOldBuild := a.stage() != identity.OtherVersion
 	for _, g := range a.groups {
 		b := g.Build()
-		err := b.Objection()
-		if err == nil && b.Unconfirmed() {
-			err = apply.UnconfirmedError(b.Dropped())
-		}
-		if err != nil {
+		if err := b.SnapshotsHeld(); err != nil {
 			r.Objection = fmt.Sprintf("group %d: %v", g.id, err)
 		} else if noOldBuild && b.Dropped() != "" {
 			r.Dropped = b.Dropped()

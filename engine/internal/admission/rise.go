@@ -13,7 +13,6 @@ import (
 
 // rise is the node's state for that rule. Only Step writes it.
 type rise struct {
-	restored  bool           // the cluster began with a backup
 	presented identity.Stage // this node's
 	stage     identity.Stage // the cluster's, at the last step
 	since     int64          // when the node began to wait for its peers at that stage, by Host.Now
@@ -39,9 +38,6 @@ func (a *Controller) stage() identity.Stage {
 	return stage
 }
 
-// AllUpgraded reports whether every member runs this build, and none holds it back.
-func (a *Controller) AllUpgraded() bool { return a.stage() == identity.Checking }
-
 // HoldsCommands reports whether commands must wait in a group whose version is pending.
 func (a *Controller) HoldsCommands() bool {
 	stage := a.stage()
@@ -51,14 +47,14 @@ func (a *Controller) HoldsCommands() bool {
 	return stage > identity.Holding || a.build.pending.Load()
 }
 
-// RunsWithoutOldBuild reports whether the cluster is meant to serve the old version with only the new build, as under
-// HoldUpgrade or after a restore.
-func (a *Controller) RunsWithoutOldBuild() bool {
+// RunsWithoutOldBuild reports whether the cluster is meant to serve the old version with only the new build: under
+// HoldUpgrade, or if it already has, which includes the time since a restore.
+func (a *Controller) RunsWithoutOldBuild(already bool) bool {
 	stage := a.stage()
 	if stage < identity.Holding || a.build.pending.Load() {
 		return false
 	}
-	return stage == identity.Holding || a.build.rise.restored
+	return stage == identity.Holding || already
 }
 
 // hurries reports whether commands wait for the next steps. An Exchange cannot hurry, because all answers must arrive
@@ -119,7 +115,7 @@ func (a *Controller) mayRise(g *group) bool {
 	unconfirmed := g.Build().Unconfirmed()
 	if unconfirmed || upgraded && !c.equal {
 		peers := a.peersWithState(g)
-		equal, _ := a.compare(g, &c.last, peers)
+		equal, _ := a.compare(g, &c.last, peers, true)
 		c.equal = equal == len(peers) || !g.Build().Comparable()
 	}
 	return upgraded && c.equal && !unconfirmed

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
@@ -27,6 +26,8 @@ type Build interface {
 	Dropped() string
 	Unconfirmed() bool
 	Matched(wire.Slot)
+	SampleStatesFor(time.Duration)
+	SnapshotsHeld() error
 }
 
 // buildCheck is the node's state of that check.
@@ -61,7 +62,6 @@ var errBuildDiffers = errors.New("engine: this build computes another state or o
 func (a *Controller) UseSchema(digest string) {
 	a.build.digest = digest
 	a.build.pending.Store(true)
-	a.build.rise.restored = a.c.Descriptor.Stored.Restored
 	a.present(identity.Checking)
 }
 
@@ -130,8 +130,8 @@ func (a *Controller) matchesPeers(g *group) bool {
 		wait += idleHashEvery * hashInterval
 	}
 	peers := a.peersWithState(g)
-	equal, different := a.compare(g, &c.first, peers)
-	switch {
+	equal, different := a.compare(g, &c.first, peers, b.Unconfirmed())
+	switch err := b.SnapshotsHeld(); {
 	case equal > 0, g.hashes.disagree(peers, c.first.since): // if the peers disagree, the cause need not be this build
 		return true
 	case different < len(peers) && a.host.Now()-c.first.began < int64(wait):
@@ -139,9 +139,9 @@ func (a *Controller) matchesPeers(g *group) bool {
 	case different > 0:
 		c.refused = true
 		b.RefuseBuild(errBuildDiffers)
-	case b.Unconfirmed() && a.stage() != identity.OtherVersion:
+	case err != nil && a.stage() != identity.OtherVersion:
 		c.refused = true
-		b.RefuseBuild(apply.UnconfirmedError(b.Dropped()))
+		b.RefuseBuild(err)
 	case len(peers) > 0:
 		a.c.Log.Warn("this build's state could not be compared with a peer's: run 'paxbench status' before you upgrade "+
 			"the next node", "group", uint32(g.id))

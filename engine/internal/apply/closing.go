@@ -14,10 +14,10 @@ func (a *Applier) SavesAtClose() bool {
 	return !a.Edited() || a.typed.build.accepted.Load() && a.Objection() == nil
 }
 
-// HoldCommands keeps the leader of a typed state machine from proposing any further batch.
-func (a *Applier) HoldCommands() { a.typed.closing.Store(true) }
+// BeginClose keeps the leader of a typed state machine from proposing any further batch.
+func (a *Applier) BeginClose() { a.typed.closing.Store(true) }
 
-// Closing reports whether HoldCommands has been called.
+// Closing reports whether BeginClose has been called.
 func (a *Applier) Closing() bool { return a.typed != nil && a.typed.closing.Load() }
 
 // CloseTyped releases a typed state, if there is one. If save is set, it first takes a snapshot. The applier and the

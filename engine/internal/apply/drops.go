@@ -17,7 +17,7 @@ import (
 type drops struct {
 	first   atomic.Pointer[drop] // nil if nothing was dropped
 	matched atomic.Uint64        // the last slot at which a peer had the same hash
-	exempt  atomic.Bool          // the last batch with commands had the pendingMark
+	exempt  atomic.Bool          // the last batch with commands had the pendingMark, or the state is a backup's
 	marked  wire.Slot            // the last slot that had it
 }
 
@@ -53,7 +53,7 @@ func (a *Applier) Dropped() string {
 	return ""
 }
 
-// Matched notes that a peer had the same hash at a slot. Calls must not overlap.
+// Matched notes that a peer had the same state at a slot. Calls must not overlap.
 func (a *Applier) Matched(slot wire.Slot) {
 	if a.typed != nil && uint64(slot) > a.typed.drops.matched.Load() {
 		a.typed.drops.matched.Store(uint64(slot))
@@ -70,14 +70,17 @@ func (a *Applier) Unconfirmed() bool {
 	if first == nil || !first.Migrates || d.exempt.Load() {
 		return false
 	}
-	lockedOut := a.c.Stored().Version > a.Version()
-	return d.matched.Load() < uint64(first.slot) && !lockedOut
+	rising := a.c.Stored().Version > a.Version() // so no old build could start
+	return d.matched.Load() < uint64(first.slot) && !rising
 }
 
-// UnconfirmedError explains why a state that has dropped the field's value is Unconfirmed.
-func UnconfirmedError(field string) error {
+// SnapshotsHeld returns the Objection, or an error if the state is Unconfirmed.
+func (a *Applier) SnapshotsHeld() error {
+	if err := a.Objection(); err != nil || !a.Unconfirmed() {
+		return err
+	}
 	return fmt.Errorf("engine: this build puts data from logged commands in the new field %s before its version is in force, "+
 		"so the migration would not find it, and no node with the previous build has confirmed that nothing is lost. The "+
-		"data is intact: start the previous build, stop the writes, let it take a snapshot (Group.Snapshot), and deploy "+
-		"again. Or leave new fields zero until env.Version has risen", field)
+		"data is intact: start the previous build, let it take a snapshot (Group.Snapshot) while no writes arrive, and deploy "+
+		"again. Or leave new fields zero until env.Version has risen", a.Dropped())
 }

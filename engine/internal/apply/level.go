@@ -41,7 +41,7 @@ func (a *Applier) NextStamp() Stamp {
 	}
 	if version := a.Version(); s.Version <= version && version < a.c.Version {
 		s.early = a.c.Upgrade.HoldsCommands()
-		if a.hasSchema() && a.c.Upgrade.RunsWithoutOldBuild() && !a.Unconfirmed() {
+		if a.hasSchema() && a.c.Upgrade.RunsWithoutOldBuild(a.typed.drops.exempt.Load()) && !a.Unconfirmed() {
 			s.Levels = level.Levels{Level: feature.Schemas, Version: version}
 			s.marked = true
 		}

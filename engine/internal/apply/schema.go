@@ -13,8 +13,7 @@ import (
 type Upgrade interface {
 	MayRecordSchema() bool
 	HoldsCommands() bool
-	RunsWithoutOldBuild() bool
-	AllUpgraded() bool
+	RunsWithoutOldBuild(already bool) bool
 }
 
 // typedMachine is an applier's state for an upkeep.Typed. docs/internals/schemas.md explains the design.
@@ -26,7 +25,7 @@ type typedMachine struct {
 	drops  drops
 
 	recorded atomic.Bool // the last result of HasSchema
-	closing  atomic.Bool // see HoldCommands
+	closing  atomic.Bool // see BeginClose
 	trying   atomic.Bool // a trial is queued or running
 	trial    atomic.Pointer[trial]
 }

@@ -50,6 +50,9 @@ func (a *Applier) Restore(f *snapshot.File) <-chan error {
 func (a *Applier) Load(f *snapshot.File) (paxos.Memberships, error) {
 	err := a.restore(f)
 	a.shared.installed.Store(0)
+	if a.typed != nil {
+		a.typed.drops.exempt.Store(a.BackupSlot() != 0)
+	}
 	return a.members, err
 }
 
@@ -91,11 +94,8 @@ func (a *Applier) freeze(view api.Snapshot) *frozen {
 }
 
 func (a *Applier) view() (api.Snapshot, error) {
-	if err := a.Objection(); err != nil {
+	if err := a.SnapshotsHeld(); err != nil {
 		return nil, err
-	}
-	if a.Unconfirmed() {
-		return nil, UnconfirmedError(a.Dropped())
 	}
 	a.enter(callSnapshot)
 	defer a.enter(callNone)

@@ -3,6 +3,7 @@ package apply
 import (
 	"math/bits"
 	"sync"
+	"time"
 
 	"go.uber.org/atomic"
 
@@ -38,6 +39,8 @@ type stateHashes struct {
 	askedAt  wire.Slot                        // the applied slot at the last request
 	tail     chan struct{}                    // closed when the last function given to inTurn has returned
 
+	wantedUntil aligned.Int64 // see SampleStatesFor
+
 	// The functions given to inTurn write these.
 	samples health.Sampler
 	clones  atomic.Int32  // the states that wait to be hashed
@@ -55,15 +58,21 @@ func (h *stateHashes) shortestPeriod() int64 {
 func (h *stateHashes) schedule(now, period int64) { h.next = now - now%period + period }
 
 // samplesState reports whether the samples for the peers are hashes of a typed state. Commands wait for the hash of a large
-// state only before a rise of the version.
+// state only after SampleStatesFor.
 func (a *Applier) samplesState() bool {
 	if !a.hasSchema() {
 		return false
 	}
-	if !a.typed.Outgrown() || a.typed.Clones() {
-		return true
+	until := a.typed.hashes.wantedUntil.Load()
+	wanted := until != 0 && a.host.Now() < until
+	return wanted || !a.typed.Outgrown() || a.typed.Clones()
+}
+
+// SampleStatesFor makes the replica hash its typed state for a while, however large it is.
+func (a *Applier) SampleStatesFor(d time.Duration) {
+	if a.typed != nil {
+		a.typed.hashes.wantedUntil.Store(a.host.Now() + int64(d))
 	}
-	return a.Version() < a.c.Version && a.c.Upgrade.AllUpgraded()
 }
 
 // inTurn runs fn after the functions of earlier calls. It does so in the background if the state can be cloned.

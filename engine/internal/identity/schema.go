@@ -31,7 +31,7 @@ var holdReasons = map[Stage]string{Objecting: "objecting", Holding: "yes", Check
 func (a *Agreement) holds() string {
 	upgrading := !a.Stored.levels().Covers(a.Supported())
 	switch {
-	case a.Hold:
+	case a.Hold && a.stage != Objecting:
 		return holdReasons[Holding]
 	case upgrading:
 		return holdReasons[a.stage]

@@ -27,5 +27,5 @@ func (l *Loop) mayStamp(s apply.Stamp) bool {
 	return l.applier.Applied() >= status.Chosen && l.applier.Tried(s.Version, true)
 }
 
-// Drained reports whether all proposals have been applied, after Applier.HoldCommands has ended them.
+// Drained reports whether all proposals have been applied, after Applier.BeginClose has ended them.
 func (l *Loop) Drained() bool { return l.shared.drained.Load() && l.applier.Applied() >= l.Status().Chosen }
