@@ -140,7 +140,7 @@ func TestOldReceiptsGo(t *testing.T) {
 		s.swap()
 		r := s.do(kv.AppendGet(nil, []byte("\xff\xff\xff\xff")))
 		lists := upkeep.BoundedOf(s.disk).Growth().ReceiptLists()
-		if len(r.Value) != want*receipts.Bytes || lists != uint64(min(want, 1)) {
+		if len(r.Value) != want*receipts.Bytes || lists != 1 {
 			t.Fatalf("%d lists with %d bytes, want %d receipts", lists, len(r.Value), want)
 		}
 		return r.Version
@@ -168,5 +168,8 @@ func TestOldReceiptsGo(t *testing.T) {
 	}
 	if !upkeep.PurgedMost(s.do(sample).Value) || list(0) <= before {
 		t.Error("the purge does not go on, or the list's version can repeat")
+	}
+	if version := s.do(kv.AppendGet(nil, []byte("unknown"))).Version; version != 0 {
+		t.Errorf("after a purge, an unknown key has version %d", version)
 	}
 }

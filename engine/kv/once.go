@@ -35,6 +35,7 @@ func holdsReceipts(key []byte) bool { return len(key) == 4 && key[0] == 0xff && 
 // does, the result is the first one again, or StatusReused if cmd differs. The store remembers an id for at least 10
 // minutes, measured between the times now of the callers. If that leaves no space for id, the result is StatusBusy.
 // From level 3 on, a time that is far ahead does not keep its id for longer than the ids that follow it.
+// From level 5 on, the leader's clock counts too while a voter is short of memory or disk space.
 //
 // A repeated result leaves out the value that a cas found. If the result of a multi exceeds 256 bytes, the repetition
 // has StatusTooLarge in place of each value that is longer than 8 bytes.
@@ -108,18 +109,15 @@ func (x *executor) purgeReceipts(dst []byte, part uint64, now int64) []byte {
 	for i := range uint64(lists) {
 		binary.BigEndian.PutUint16(key[len(reserved):], uint16(part*lists+i))
 		r := x.store.lookup(key)
-		if r == nil {
+		if r == nil || r.valueLen() == 0 {
 			continue
 		}
 		if !receipts.Old(r.value(), now) {
 			kept++
 			continue
 		}
-		// Clients that maintain a list rely on its version, so that must not repeat. No watch sees it, so floorSlot stays.
-		x.floor = max(x.floor, x.change(r, key, nil, false, 0))
-		if dead := x.store.lookup(key); dead != nil { // it is nil only if the store has failed
-			x.purgeRecord(dead)
-		}
+		// The record stays, because clients that maintain a list rely on its version. Removing it would raise the floor.
+		x.change(r, key, nil, true, 0)
 		purged++
 	}
 	return appendStep(dst, purged, purged > kept)

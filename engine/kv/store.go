@@ -138,8 +138,8 @@ func (c *counts) add(key []byte, valueLen int, flags byte, n uint64) {
 	}
 }
 
-// weight returns the bytes that a record counts towards the quota. Receipts have their own bound and cannot be
-// deleted, so they don't count.
+// weight returns the bytes that a record counts towards the quota. Receipts have their own bound and users
+// cannot delete them, so they don't count.
 func weight(key []byte, valueLen int) uint64 {
 	if holdsReceipts(key) && valueLen <= receipts.ListBytesMax {
 		return 0

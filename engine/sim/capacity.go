@@ -57,22 +57,11 @@ func (m *modelKeys) mayBeLock(c kv.Command) bool {
 	return m.level >= levelOf.PlainLocks && c.Op == kv.OpPutIf && len(c.Value) < 512
 }
 
-// receiptList is the record in which the store keeps the receipts of some commands.
-type receiptList struct {
-	version  uint64
-	commands []string
-}
-
 // listReceipt adds the receipt of cmd to its list, unless cmd was refused.
-func (m *modelKeys) listReceipt(s wire.Slot, key, cmd string) {
-	if overQuota(m.receipts[cmd]) {
-		return
+func (m *modelKeys) listReceipt(key, cmd string) {
+	if !overQuota(m.receipts[cmd]) {
+		m.lists[key] = append(m.lists[key], cmd)
 	}
-	list, ok := m.lists[key]
-	if !ok {
-		list.version = latest(m.floors, s).version
-	}
-	m.lists[key] = receiptList{list.version + 1, append(list.commands, cmd)}
 }
 
 func partOf(listKey string) int { return int(listKey[2]) * upkeep.ReceiptParts / 256 }
@@ -87,26 +76,22 @@ func (m *modelKeys) nextPurge() []byte {
 }
 
 // purgeReceipts executes such a command. The clients date their receipts to the year 1, so all are old.
-func (m *modelKeys) purgeReceipts(w *world, s wire.Slot, cmd []byte) []byte {
+func (m *modelKeys) purgeReceipts(w *world, cmd []byte) []byte {
 	if m.level < levelOf.ReceiptExpiry {
 		return []byte{byte(kv.StatusMalformed), 0}
 	}
-	floor := latest(m.floors, s)
-	floor.from = s
 	var purged uint64
 	for key, list := range m.lists {
 		if partOf(key) != int(cmd[2]) {
 			continue
 		}
-		for _, once := range list.commands {
+		for _, once := range list {
 			delete(m.receipts, once)
 			w.counts["receipts purged"]++
 		}
 		delete(m.lists, key)
-		floor.version = max(floor.version, list.version+1)
 		purged++
 	}
-	m.floors = append(m.floors, floor)
 	return append(binary.AppendUvarint([]byte{byte(kv.StatusOK)}, purged), byte(min(purged, 1)))
 }
 

@@ -54,7 +54,7 @@ func (m *model) init(sessionsMax int) {
 	m.keys, m.sessions, m.commands = map[string][]version{}, map[wire.SessionID]*modelSession{}, []uint64{0}
 	m.versions = []int{0}
 	m.receipts = map[string][]byte{}
-	m.lists = map[string]receiptList{}
+	m.lists = map[string][]string{}
 	m.ids, m.calls = map[wire.SessionID]wire.SessionID{}, map[string]*call{}
 }
 

@@ -16,16 +16,16 @@ import (
 // deletion or an expiry is the last.
 type modelKeys struct {
 	keys     map[string][]version
-	floors   []version              // the states of a key that has no record
-	receipts map[string][]byte      // the results of commands that have an idempotency key
-	lists    map[string]receiptList // by the key under which the store keeps them
-	now      uint64                 // the store's clock
-	slack    uint64                 // what its next step may take beyond modelTTLMargin
-	ceiling  uint64                 // the size from which on the store refuses to grow, or 0
-	strict   bool                   // see upkeep.Strict
-	marked   wire.Slot              // the last slot that has a level
-	mark     uint8                  // that level
-	level    uint8                  // the level in force
+	floors   []version           // the states of a key that has no record
+	receipts map[string][]byte   // the results of commands that have an idempotency key
+	lists    map[string][]string // those commands, by the key under which the store keeps their receipts
+	now      uint64              // the store's clock
+	slack    uint64              // what its next step may take beyond modelTTLMargin
+	ceiling  uint64              // the size from which on the store refuses to grow, or 0
+	strict   bool                // see upkeep.Strict
+	marked   wire.Slot           // the last slot that has a level
+	mark     uint8               // that level
+	level    uint8               // the level in force
 }
 
 // version is the state of a key from a given slot onward.
@@ -73,14 +73,14 @@ func (m *modelKeys) command(w *world, s wire.Slot, cmd []byte) []byte {
 	case c.Op > kv.OpMulti && m.level == 0, c.Op == upkeep.OpCeiling && m.level < levelOf.Shortage:
 		status, v.version = kv.StatusMalformed, 0
 	case c.Op == upkeep.OpPurgeReceipts:
-		return m.purgeReceipts(w, s, cmd)
+		return m.purgeReceipts(w, cmd)
 	case c.Op == upkeep.OpCeiling:
 		m.setCeiling(s, cmd)
 		v.version = 0
 	case c.Op == kv.OpOnce:
 		if first := m.receipts[string(cmd)]; first == nil || overQuota(first) {
 			m.receipts[string(cmd)] = m.command(w, s, c.Value)
-			m.listReceipt(s, key, string(cmd))
+			m.listReceipt(key, string(cmd))
 		}
 		return m.receipts[string(cmd)]
 	case c.Op > kv.OpDeleteIf:
