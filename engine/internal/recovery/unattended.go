@@ -63,7 +63,10 @@ func (l *Loader) haveRecoveryQuorum(peers []peerWelcome) bool {
 			intact[w.Node] = w
 		}
 	}
+	informed := false // a joining node that has yet to learn the members names only itself
 	for _, w := range intact {
+		_, namesLeader := w.Members[w.Leader]
+		informed = informed || namesLeader
 		missing := paxos.Config{Nodes: slices.Collect(maps.Keys(w.Members)), Quorums: l.Quorums}.HealQuorum()
 		for id := range w.Members {
 			if _, ok := intact[id]; ok {
@@ -74,7 +77,7 @@ func (l *Loader) haveRecoveryQuorum(peers []peerWelcome) bool {
 			return false
 		}
 	}
-	return len(intact) > 0
+	return informed
 }
 
 // intact reports whether the peer leads or follows a leader, and could answer a recovery request. Builds up to 801ef620 do

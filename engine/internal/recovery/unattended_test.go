@@ -122,3 +122,18 @@ func TestPeersAreAskedAgain(t *testing.T) {
 		t.Error("has not waited for the leader")
 	}
 }
+
+// TestJoinerAloneIsNoQuorum checks that a damaged log is not given up on the word of a joining node that follows a leader,
+// but names only itself as a member.
+func TestJoinerAloneIsNoQuorum(t *testing.T) {
+	l := Loader{Settings: Settings{Node: 3}}
+	var w peerWelcome
+	w.Node = 8
+	w.Forwards = true
+	w.Members = map[wire.NodeID]string{8: "h"}
+	for _, w.Leader = range []wire.NodeID{1, 8} {
+		if got := l.haveRecoveryQuorum([]peerWelcome{w}); got != (w.Leader == 8) {
+			t.Errorf("with node %d as its leader, node 8 is a recovery quorum: %v", w.Leader, got)
+		}
+	}
+}
