@@ -110,6 +110,7 @@ func (r *replica) remedy() remedy.Remedy {
 	c := st.Case(r.situation(own.HealQuorum))
 	c.FixedMembers = p.w.k.fixesMembers()
 	c.NeedsPeers = hidden.In(p.d).NeedsPeers()
+	c.Removed = p.lossState.lostData && p.hasVoted() && p.groupsAsVoter() == 0 // by this operator
 	c.PartlyAdded = p.groupsAsVoter() > 0 && p.groupsAsVoter() < len(p.w.oracles)
 	return remedy.For(c)
 }
@@ -171,7 +172,7 @@ func (p *proc) holds(c remedy.Condition) bool {
 	case remedy.MembersChanged:
 		return p.w.votersChanged
 	case remedy.NeverAdded:
-		return !p.mayVote() || p.w.nemesis.over && p.groupsAsVoter() == 0 // an addition with an unknown outcome is not listed
+		return !p.mayVote() || p.w.nemesis.over && !p.hasVoted() // an addition with an unknown outcome is not listed
 	case remedy.StillWaits:
 		return p.w.nemesis.over && !p.mayRecover() // which saves simulating the minute
 	}
