@@ -24,8 +24,8 @@ func Examine(c Settings) api.Situation { return scanDir(c).situation(c) }
 
 func (dir dirScan) situation(c Settings) api.Situation {
 	s := api.Situation{Node: dir.paxos.Self, Whole: dir.whole}
-	for _, g := range dir.groups {
-		addGroup(&s, g, dir.paxos)
+	for _, id := range slices.Sorted(maps.Keys(dir.groups)) { // as at a start, because the last group decides the role
+		addGroup(&s, dir.groups[id], dir.paxos)
 	}
 	if len(dir.groups) == 0 {
 		addGroup(&s, &memberScan{known: dir.paxos.Founding()}, dir.paxos)
