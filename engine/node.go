@@ -94,7 +94,8 @@ type Node struct {
 	err   atomic.Error // the fatal error that stopped the node, or nil; set under mu
 	addrs addressBook
 
-	moved bool // see recovery.Loader.Moved
+	stoppedCleanly bool // see recovery.Loader.StoppedCleanly
+	moved          bool // see recovery.Loader.Moved
 
 	mu        sync.Mutex
 	isDown    bool  // the stopping channel has been closed

@@ -51,6 +51,7 @@ func (n *Node) recover() ([]*paxos.Replica, error) {
 	if err == nil {
 		if digest := n.schemaDigest(); digest != "" {
 			n.admission.UseSchema(digest)
+			n.noteLeftovers(cores)
 		}
 		n.admission.Started()
 		return cores, nil
@@ -112,6 +113,7 @@ func (n *Node) load() ([]*paxos.State, error) {
 		g.loop.SetVerdict(l.Evidence.Verdict())
 	}
 	n.repairs = l.OpenRepairs(toldToRejoin)
+	n.stoppedCleanly = l.StoppedCleanly
 	n.moved = l.Evidence.Has(doubt.SawMove)
 	n.admission.Loaded(admission.StateOf(l.Evidence.Verdict()))
 	return states, nil

@@ -5,6 +5,8 @@ import (
 	"sync"
 
 	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/base/feature"
 )
 
 // drainTyped lets each typed state machine execute the commands in flight, so that its last snapshot has them. It gives up
@@ -40,5 +42,17 @@ func (n *Node) closeTyped(save bool) {
 			wait.Go(func() { g.applier.CloseTyped(save && !n.admission.AlwaysDiffered(g.id)) })
 		}
 		wait.Wait()
+	}
+}
+
+// noteLeftovers tells the appliers which slots drainTyped had to leave in flight when the node last stopped.
+func (n *Node) noteLeftovers(cores []*paxos.Replica) {
+	if !n.stoppedCleanly || n.admission.Levels().Level < feature.SavedAtClose {
+		return
+	}
+	for i, g := range n.groups {
+		if s := cores[i].Status(); s.Chosen <= g.applier.Applied() {
+			g.applier.LeftInFlight(s.Last)
+		}
 	}
 }

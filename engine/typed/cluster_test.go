@@ -85,7 +85,7 @@ func newClusterOf(t *testing.T, size int, tcp bool, p program) *cluster {
 		c.Net.SetFault(transport.Fault{DelayMin: time.Millisecond, DelayMax: time.Millisecond})
 		time.Sleep(time.Second) // without a handshake, the nodes first exchange their levels
 	}
-	for _, id := range nodeIDs[:size] {
+	for id := range c.Members {
 		check(t, c.awaitReady(id))
 	}
 	return c

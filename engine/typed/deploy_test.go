@@ -14,6 +14,7 @@ import (
 
 	"github.com/paxbench/paxbench/internal/test/testbin"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
+	"github.com/paxbench/paxbench/wire"
 )
 
 var paxbench string
@@ -200,6 +201,50 @@ func TestCounterKeepsWorking(t *testing.T) {
 		check(t, c.restartAll(countingBank))
 		c.awaitVersion(1)
 	}, 3)
+}
+
+// A command that the last leader could not finish must not keep a counter from being deployed, nor excuse a loss.
+func TestStopOfAllUnderLoad(t *testing.T) {
+	stopInTurn := func(t *testing.T, c *cluster) {
+		leader := c.group(1).Status().Leader
+		g := c.group(leader)
+		c.Stop(leader%3 + 1)
+		check(t, errOf(addCall.Do(t.Context(), g, 1)))
+		c.Stop((leader+1)%3 + 1)
+		go addCall.Do(t.Context(), g, 0)
+		time.Sleep(10 * time.Millisecond)
+		c.Stop(leader)
+	}
+	withOldData(t, func(t *testing.T, c *cluster) {
+		leader := c.group(1).Status().Leader
+		stopInTurn(t, c)
+		check(t, c.openAll(countingBank, leader, leader%3+1)) // this quorum must choose the command
+		check(t, c.awaitAll())
+		check(t, c.deploy(countingBank, (leader+1)%3+1))
+		c.awaitVersion(1)
+	}, 3)
+	withOldData(t, func(t *testing.T, c *cluster) {
+		stopInTurn(t, c)
+		expectError(t, c.restartAll(movedBank), "The data is intact")
+		check(t, c.restartAll(plainBank))
+		c.add(0, 6)
+	}, 3)
+}
+
+// A rolling upgrade must not stop a busy cluster to wait for a member that is down.
+func TestNoWaitForDeadMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newClusterOf(t, 5, false, plainBank)
+		c.Stop(5)
+		for id := range wire.NodeID(4) {
+			check(t, c.deploy(bank(1, 0, nil, addToSum), id+1))
+			began := time.Now()
+			c.add(0, 0)
+			if took := time.Since(began); took > time.Second {
+				t.Errorf("after node %d, a command waits for %v", id+1, took)
+			}
+		}
+	})
 }
 
 // A rollback must undo a trial under HoldUpgrade, and that trial must not excuse a replay of later commands.

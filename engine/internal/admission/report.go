@@ -17,8 +17,9 @@ func (a *Controller) BuildReport() (r health.Build) {
 		b := g.Build()
 		if err := b.SnapshotsHeld(); err != nil {
 			r.Objection = fmt.Sprintf("group %d: %v", g.id, err)
-		} else if noOldBuild && b.Dropped() != "" {
-			r.Dropped = b.Dropped()
+		} else if d := b.Dropped(); noOldBuild && d.Field != "" {
+			r.Dropped = d.Field
+			r.Migrates = r.Migrates || d.Migrates
 		}
 		r.Diverged = r.Diverged || g.hashes.diverged()
 	}

@@ -16,7 +16,7 @@ type rise struct {
 	presented identity.Stage // this node's
 	stage     identity.Stage // the cluster's, at the last step
 	since     int64          // when the node began to wait for its peers at that stage, by Host.Now
-	overdue   atomic.Bool    // it has waited for riseWait
+	overdue   atomic.Bool    // commands wait no longer
 }
 
 // riseWait is how long commands wait for a member that has not started, or has not finished its check.
@@ -84,11 +84,19 @@ func (a *Controller) prepareRise() {
 	if starting || r.stage < identity.Unknown && !pending {
 		r.since = now
 	}
-	r.overdue.Store(now-r.since > int64(riseWait))
+	// A cluster that already serves without a member is not starting, so that member is down rather than late.
+	down := r.stage == identity.Unknown && !pending && slices.ContainsFunc(a.groups, (*group).serves)
+	r.overdue.Store(down || now-r.since > int64(riseWait))
 	if !pending {
 		a.watchBuild()
 		a.present(a.ownStage())
 	}
+}
+
+// serves reports whether the group has executed a command since the node accepted its build. A group that is not typed
+// never waits, so it does not count.
+func (g *group) serves() bool {
+	return g.Build().Comparable() && g.Build().Commands() > g.canary.commands
 }
 
 // ownStage returns the stage of a node that has accepted its build.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -23,7 +24,8 @@ type Build interface {
 	RefuseBuild(why error)
 	DistrustBuild(why error)
 	Comparable() bool
-	Dropped() string
+	Commands() uint64
+	Dropped() upkeep.Drop
 	Unconfirmed() bool
 	Matched(wire.Slot)
 	SampleStatesFor(time.Duration)
@@ -41,9 +43,10 @@ type buildCheck struct {
 
 // canary is a group's state of that check.
 type canary struct {
-	first   comparison // before the node is ready
-	passed  bool
-	refused bool
+	first    comparison // before the node is ready
+	passed   bool
+	refused  bool
+	commands uint64 // that the replica had executed when the node accepted the build
 
 	last  comparison // before the version rises
 	equal bool       // all peers had the same state in it
@@ -113,6 +116,7 @@ func (a *Controller) groupsAccept() bool {
 	if all {
 		for _, g := range a.groups {
 			g.Build().AcceptBuild()
+			g.canary.commands = g.Build().Commands()
 		}
 	}
 	return all

@@ -673,8 +673,8 @@ func (a *Applier) flush() {
 	}
 	a.replies.Finish(r.slot)
 	a.hashResults()
-	if t := a.typed; t != nil {
-		t.drops.exempt.Store(t.drops.marked == r.slot)
+	if a.typed != nil {
+		a.typed.drops.executed(r.slot)
 	}
 	if o := a.c.Observer; o != nil {
 		o.Applied(r.slot, b, a.replies.Checksum())

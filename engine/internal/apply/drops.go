@@ -19,6 +19,24 @@ type drops struct {
 	matched atomic.Uint64        // the last slot at which a peer had the same hash
 	exempt  atomic.Bool          // the last batch with commands had the pendingMark, or the state is a backup's
 	marked  wire.Slot            // the last slot that had it
+
+	leftInFlight wire.Slot   // see LeftInFlight
+	leftover     atomic.Bool // the last batch with commands was in such a slot
+}
+
+// executed follows each batch with commands.
+func (d *drops) executed(slot wire.Slot) {
+	d.exempt.Store(slot == d.marked)
+	d.leftover.Store(slot <= d.leftInFlight)
+}
+
+// LeftInFlight says that the slots after the loaded snapshot, up to last, were not chosen when the node stopped cleanly.
+// They need no confirmation: a node that has acknowledged one has it in its own last snapshot, which is compared before
+// the rise. Call it before the first Step.
+func (a *Applier) LeftInFlight(last wire.Slot) {
+	if a.typed != nil {
+		a.typed.drops.leftInFlight = last
+	}
 }
 
 type drop struct {
@@ -43,14 +61,14 @@ func (a *Applier) noteDrop(search bool) {
 	}
 }
 
-// Dropped returns a new field whose value the replica has dropped, or "".
-func (a *Applier) Dropped() string {
+// Dropped describes the first value that the replica has dropped, if any.
+func (a *Applier) Dropped() upkeep.Drop {
 	if a.typed != nil {
 		if d := a.typed.drops.first.Load(); d != nil {
-			return d.Field
+			return d.Drop
 		}
 	}
-	return ""
+	return upkeep.Drop{}
 }
 
 // Matched notes that a peer had the same state at a slot. Calls must not overlap.
@@ -67,7 +85,8 @@ func (a *Applier) Unconfirmed() bool {
 	}
 	d := &a.typed.drops
 	first := d.first.Load()
-	if first == nil || !first.Migrates || d.exempt.Load() {
+	excused := d.exempt.Load() || d.leftover.Load()
+	if first == nil || !first.Migrates || excused {
 		return false
 	}
 	rising := a.c.Stored().Version > a.Version() // so no old build could start
@@ -82,5 +101,5 @@ func (a *Applier) SnapshotsHeld() error {
 	return fmt.Errorf("engine: this build puts data from logged commands in the new field %s before its version is in force, "+
 		"so the migration would not find it, and no node with the previous build has confirmed that nothing is lost. The "+
 		"data is intact: start the previous build, let it take a snapshot (Group.Snapshot) while no writes arrive, and deploy "+
-		"again. Or leave new fields zero until env.Version has risen", a.Dropped())
+		"again. Or leave new fields zero until env.Version has risen", a.Dropped().Field)
 }

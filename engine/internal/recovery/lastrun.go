@@ -70,7 +70,8 @@ func (l *Loader) checkLastRun() error {
 	missing := errors.Is(err, fs.ErrNotExist)
 	last := string(data)
 	now, known := l.unsyncedText()
-	l.Evidence |= doubt.SawMove.If(l.Copied && last == stoppedText(l.log.Durable()))
+	l.StoppedCleanly = last == stoppedText(l.log.Durable())
+	l.Evidence |= doubt.SawMove.If(l.Copied && l.StoppedCleanly)
 	unsynced := !missing && !strings.HasPrefix(last, stoppedPrefix)
 	// AcceptTornTail covers a reboot only if it also ends a recovery from damage. A node that ignores a reboot takes its
 	// missing votes for a rollback, from which a majority cannot recover.

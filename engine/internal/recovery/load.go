@@ -82,6 +82,8 @@ type Loader struct {
 
 	// Load sets Evidence to all that the directory shows about lost votes.
 	Evidence doubt.Evidence
+	// Load sets StoppedCleanly if the log is as a clean stop has left it.
+	StoppedCleanly bool
 
 	log         *wal.Log
 	groups      []loadedGroup

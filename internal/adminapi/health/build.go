@@ -10,6 +10,8 @@ type Build struct {
 	OtherSchema []wire.NodeID `json:"other_schema,omitempty"`
 	// Dropped names a new field whose values are dropped, while no member runs the previous build.
 	Dropped string `json:"dropped,omitempty"`
+	// Migrates reports that a migration is pending too, so those values may be data that was meant to move.
+	Migrates bool `json:"migrates,omitempty"`
 	// Diverged reports that a peer's state differed from the node's when they were last compared.
 	Diverged bool `json:"diverged,omitempty"`
 }

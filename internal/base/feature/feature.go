@@ -43,5 +43,6 @@ const (
 // Level 5, unreleased.
 const (
 	ReceiptExpiry = 5 // kv: receipts go once they are old, without waiting for their list to fill
+	SavedAtClose  = 5 // typed: a node that stops cleanly has recorded every slot that it knew to be chosen
 	PlainLocks    = 5 // kv: a lock that is taken with a conditional write may exceed the ceiling
 )

@@ -27,6 +27,9 @@ func (s *Status) buildFindings() (all []Finding) {
 			diverged = append(diverged, m.Node)
 		}
 	}
+	if f, migrates := s.dropFinding(); migrates {
+		all = append(all, f)
+	}
 	// If a state is too large to wait for its hash, divergenceFindings has compared only the results.
 	if diverged != nil && s.divergenceFindings() == nil {
 		all = append(all, Finding{What: admin.NodeList(diverged) + " found a peer with another state at the last comparison",
@@ -36,15 +39,24 @@ func (s *Status) buildFindings() (all []Finding) {
 	return all
 }
 
-// dropNotes says if values are dropped from a new field. It is not a finding, because a new counter does that too, and a
-// rolling restart that waits for a healthy cluster could then never lift HoldUpgrade.
+// dropNotes reports dropped values if no migration is pending. That needs no attention, because a new counter does it.
 func (s *Status) dropNotes() []string {
-	for _, m := range s.all() {
-		if m.report != nil && m.report.Build.Dropped != "" {
-			return []string{fmt.Sprintf("commands fill the new field %s, whose values are dropped until the version rises, "+
-				"and no node runs the previous build. Unless they also keep that data in the old fields, it is being lost: "+
-				"go back to the previous build now", m.report.Build.Dropped)}
-		}
+	if f, migrates := s.dropFinding(); f.What != "" && !migrates {
+		return []string{f.What + "; " + f.Do}
 	}
 	return nil
+}
+
+// dropFinding returns the zero Finding unless values are dropped from a new field.
+func (s *Status) dropFinding() (f Finding, migrates bool) {
+	for _, m := range s.all() {
+		if m.report != nil && m.report.Build.Dropped != "" {
+			f.What = fmt.Sprintf("commands fill the new field %s, whose values are dropped until the version rises, and no "+
+				"node runs the previous build", m.report.Build.Dropped)
+			f.Do = "if they also keep that data in the old fields, finish the upgrade. Otherwise go back to the previous " +
+				"build now, because the next snapshot makes the loss final"
+			return f, m.report.Build.Migrates
+		}
+	}
+	return f, false
 }
