@@ -28,9 +28,15 @@ type hashes struct {
 	matched bool                 // a peer has had the same typed state in this run
 }
 
+// peersReadHashes reports whether no member can run a build that would misread the frames. Without a handshake, EntryLevel
+// is 0 until every member has answered.
+func (a *Controller) peersReadHashes() bool {
+	return a.EntryLevel() >= feature.HashExchange || a.exchange != nil && a.exchange.Settled()
+}
+
 // exchangeHashes sends the samples of each group that is due in this round to its other replicas.
 func (a *Controller) exchangeHashes(round int) {
-	if a.c.Auxiliary || a.EntryLevel() < feature.HashExchange { // older builds would misread the frames
+	if a.c.Auxiliary || !a.peersReadHashes() {
 		return
 	}
 	for i, g := range a.groups {
@@ -194,7 +200,7 @@ func (a *Controller) compare(g *group, c *comparison, peers []wire.NodeID, state
 		clear(g.hashes.samples) // they may be from a peer's previous build
 		g.hashes.mu.Unlock()
 	}
-	if now >= c.askAt && len(peers) > 0 && a.EntryLevel() >= feature.HashExchange {
+	if now >= c.askAt && len(peers) > 0 && a.peersReadHashes() {
 		c.askAt = now + max(now-c.began, int64(requestPauseMin))
 		if states {
 			a.requestHashes(g, askStates)
