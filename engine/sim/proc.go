@@ -208,6 +208,11 @@ func (p *proc) start(bootstrap bool) {
 		w.counts["torn tails"]++
 	}
 	p.checkTail(d.Verdict())
+	st := p.reps[0].d.Status()
+	damaged := st.Suspect != "" && !st.TornTail
+	if damaged && p.lossState.garbled && !p.lossState.mayLackData() { // a start that crashed may have cut the tail off
+		p.lossState.tornByPower = true
+	}
 	p.rejoin, p.bootstraps, p.acceptTorn, p.lossState.lostPower, p.lossState.garbled = false, false, false, false, false
 	p.checkRecovered()
 	p.findWitnesses()

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -34,6 +35,9 @@ func (p *proc) refused(err error) {
 	flags := remedy.Flags{Peers: len(c.Members), Unattended: c.Unattended && !c.Rejoin, Join: c.Join,
 		AcceptTornTail: c.AcceptTornTail, FixedMembers: p.w.k.fixesMembers()}
 	r := triage.Remedy(err, flags, func() engine.Situation { return engine.Examine(c) })
+	if log := p.w.o.Log; log != nil {
+		log(fmt.Sprintf("node %d refuses to start in the situation %+v: %v", p.id, r.Case.Situation, err))
+	}
 	if len(r.Steps) == 0 {
 		p.w.fail("S15", p.id, 0, "refuses to start, and has no remedy: %v", err)
 	}
@@ -41,6 +45,9 @@ func (p *proc) refused(err error) {
 		p.giveUp(r)
 	}
 }
+
+// Alpha tells engine.Examine the schedule's delay of a membership change. With the default, it would overlook changes.
+func (f *diskFS) Alpha() int { return f.d.w.k.Alpha }
 
 // checkRefusal checks that the node has a reason not to start. After a crash or an ordinary power loss it has none.
 func (p *proc) checkRefusal(err error) {

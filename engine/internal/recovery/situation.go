@@ -68,6 +68,9 @@ func scanDir(c Settings) dirScan {
 		}
 	}
 	dir := dirScan{groups, c.Paxos(1).WithDefaults(), err, err == nil}
+	if simulated, ok := c.FS.(interface{ Alpha() int }); ok { // only a simulator changes it
+		dir.paxos.Alpha = simulated.Alpha()
+	}
 	for id, g := range groups {
 		g.begin(dir.paxos.Founding(), 0)
 		for _, fsys := range c.fileSets() {
