@@ -101,3 +101,53 @@ func TestDistantSuccessorWins(t *testing.T) {
 		}))
 	}
 }
+
+// TestFailedPeerIsNoSuccessor breaks the nearest peer. If a leader named it, writes would wait for an election timeout.
+func TestFailedPeerIsNoSuccessor(t *testing.T) {
+	for name, inject := range map[string]func(*cluster){
+		"disk": func(c *cluster) {
+			c.Nodes[2].c.FS.(slowDisk).extra.Store(int64(3 * time.Second))
+			c.propose("x")
+			time.Sleep(time.Second)
+		},
+		"silence": func(c *cluster) {
+			c.Net.Isolate(2, true)
+			time.Sleep(200 * time.Millisecond)
+		},
+	} {
+		t.Run(name, virtual(func(t *testing.T) {
+			c := handoverScenario{Sites: []int{0, 0, 1, 1, 1}, Spokes: []time.Duration{0, 30 * time.Millisecond}}.start(t, false)
+			for range 10 {
+				c.propose("x")
+				time.Sleep(200 * time.Millisecond)
+			}
+			inject(c)
+			began := time.Now()
+			if err := c.Nodes[1].Group(1).Transfer(t.Context(), 2); !errors.Is(err, ErrTransfer) {
+				t.Errorf("Transfer: %v", err)
+			}
+			c.Stop(1)
+			c.propose("x")
+			if took := time.Since(began); took > 100*time.Millisecond {
+				t.Errorf("writes paused for %v", took)
+			}
+		}))
+	}
+}
+
+// TestRollingRestartDoesNotPause names a successor that has just started, and so still expects the preferred leader.
+func TestRollingRestartDoesNotPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := handoverCluster(t, 3, func(c *Config) { c.Prefer = 1 })
+		for _, id := range []wire.NodeID{2, 3} {
+			c.Stop(id)
+			c.Start(id)
+			time.Sleep(200 * time.Millisecond)
+		}
+		began := time.Now()
+		c.Stop(1)
+		if took := time.Since(began); took > 20*time.Millisecond {
+			t.Errorf("Close took %v, and then node %d leads", took, c.leader().c.Node)
+		}
+	})
+}

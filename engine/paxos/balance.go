@@ -97,13 +97,13 @@ func (ms *membership) preferredLeader() wire.NodeID {
 }
 
 // defersToPreferred reports whether node n should leave the election to the preferred leader. This applies only shortly
-// after this replica has started.
+// after this replica has started, and not once a leader has named a successor.
 func (e *election) defersToPreferred(n wire.NodeID) bool {
 	if !e.c.Spread && e.c.Prefer == 0 || e.elapsed() >= 3*uint64(e.c.ElectionTicks) {
 		return false
 	}
 	f := e.members.preferredLeader()
-	return f != 0 && f != n
+	return f != 0 && f != n && e.resigned == 0
 }
 
 // balanceTick resigns in favor of the balanceTarget when that is due.

@@ -407,7 +407,7 @@ func (r *basic) backoffMax(u *run) uint64 {
 func (r *basic) roundTicks(u *run) uint64 { return min(r.now-u.start, r.roundTicksMax()) }
 
 func (r *basic) roundTicksMax() uint64 {
-	return 2*(uint64(r.c.RetransmitTicks)+r.farthest(r.members.voters)) + r.slowTicks()
+	return 2*(uint64(r.c.RetransmitTicks)+r.farthest(r.members.voters)) + r.proposer.slowTicks()
 }
 
 // backoffDoublings is how many times the back-off may double, starting from the duration of one Paxos round. A proposer

@@ -172,7 +172,7 @@ func (r *basic) lastUsed() wire.Slot { return max(r.used, r.log.last(), r.learne
 // finishHoles runs Paxos for slots that other nodes left undecided, because the state machine cannot advance past them.
 // In each such slot it proposes the value found in phase 1, or a no-op if none is found.
 func (r *basic) finishHoles() {
-	last, ticks := r.lastUsed(), uint64(r.c.HoleTicks)+r.slowTicks()
+	last, ticks := r.lastUsed(), uint64(r.c.HoleTicks)+r.proposer.slowTicks()
 	r.timeout = min(r.timeout, 2*ticks) // a disk that was slow when the timeout was drawn may have recovered
 	switch {
 	case r.election.role != Proposer || last <= r.learner.chosen: // we are not a proposer, or no slot is open

@@ -82,28 +82,33 @@ func (x *env) slowWrite(ticks uint64) uint64 {
 
 // slowTicks returns slowFactor times the ticks in which the fastest phase 2 quorum completes a write, or 0 if that is less
 // than StallTicks. A follower does not hear from the other followers, and assumes that their disks are like its own.
-func (r *Replica) slowTicks() uint64 {
+func (p *proposer) slowTicks() uint64 {
 	var buffer [wire.NodesMax]uint64
-	ticks, c, took := buffer[:0], r.members.current(), r.disk.took
-	for i, p := range r.peers {
+	ticks, c, took := buffer[:0], p.members.current(), p.disk.took
+	for i, peer := range p.peers {
 		switch {
 		case !c.nodes.has(i):
-		case i == r.self || r.election.role != Leader && r.c.Mode != ModeBasic:
+		case i == p.self || p.election.role != Leader && p.c.Mode != ModeBasic:
 			ticks = append(ticks, took)
-		case r.now-p.heard < uint64(r.c.ElectionTicks):
-			ticks = append(ticks, p.writeTicks)
+		case p.now-peer.heard < uint64(p.c.ElectionTicks):
+			ticks = append(ticks, peer.writeTicks)
 		}
 	}
 	if slices.Sort(ticks); len(ticks) < c.accept {
 		return 0
 	}
-	return slowFactor * r.slowWrite(ticks[c.accept-1])
+	return slowFactor * p.slowWrite(ticks[c.accept-1])
+}
+
+// isStall reports whether a disk counts as stalled if a write takes the given ticks.
+func (p *proposer) isStall(ticks uint64) bool {
+	return ticks >= uint64(p.c.StallTicks) && ticks >= p.slowTicks()
 }
 
 // checkDisk detects a stalled disk. Its node can still send heartbeats, but nothing that it accepts becomes durable.
 func (r *Replica) checkDisk() {
 	waited := r.disk.waited(r.now)
-	if r.disk.stalled || waited < uint64(r.c.StallTicks) || waited < r.slowTicks() || plant.Is(plant.StalledDiskLeads) {
+	if r.disk.stalled || !r.proposer.isStall(waited) || plant.Is(plant.StalledDiskLeads) {
 		return
 	}
 	r.disk.stalled = true

@@ -15,8 +15,8 @@ type resignation struct {
 	successor wire.NodeID // if 0, the leader picks one when it leaves
 	since     uint64      // tick at which the leader stopped proposing
 
-	// optional is set if the leader could also stay. It then does so rather than leave an outcome unknown, or name
-	// another successor.
+	// optional is set if the leader could also stay. It then leaves only with all its proposals chosen, and only to
+	// this successor.
 	optional bool
 	degraded bool // the resignation counts as a handover
 }
@@ -54,7 +54,7 @@ func (r multi) transfer(to wire.NodeID) (Outcome, error) {
 		return Busy, &TransferError{fmt.Sprintf("node %d is not a member", to)}
 	case r.c.isAuxiliary(to):
 		return Busy, &TransferError{fmt.Sprintf("node %d is an auxiliary node, which never leads", to)}
-	case l.inTransition() || !l.canSucceed(r.index(to)):
+	case l.inTransition() || !l.canSucceed(r.index(to)) || l.overdue(r.index(to)):
 		return Busy, &TransferError{fmt.Sprintf("node %d does not answer or is lagging, or a membership change is in progress", to)}
 	}
 	l.resign(resignation{reason: fmt.Sprintf("it is transferring leadership to node %d", to), successor: to, optional: true})
@@ -200,8 +200,13 @@ func (l *leader) canSucceed(i int) bool {
 	working := l.working()
 	mayLead := l.members.newest().nodes.has(i) && !l.c.isAuxiliary(l.nodes[i])
 	current := !p.behind && !l.followers[i].logFull && p.prefix+wire.WindowMax >= l.learner.chosen
-	electable := working.has(i) && l.members.canPromise(working)
+	electable := working.has(i) && !l.isStall(p.writeTicks) && l.members.canPromise(working)
 	return mayLead && current && electable
+}
+
+// overdue reports whether peer i has missed a few heartbeats. It may have failed, although it still counts as alive.
+func (l *leader) overdue(i int) bool {
+	return l.silent(i, l.followers[i].seen, uint64(l.replyTicks(aloneBeats)))
 }
 
 // bestSuccessor returns the best of the peers that can succeed this leader, or 0 if there is none.
@@ -221,7 +226,10 @@ func (l *leader) bestSuccessor() wire.NodeID {
 
 // outranks reports whether peer i is a better successor than peer j. A near peer is probably near the clients too.
 func (l *leader) outranks(i, j int) bool {
-	healthy := func(i int) bool { return !l.peers[i].link.Degraded && !l.followers[i].needsHeartbeat }
+	healthy := func(i int) bool {
+		slow := l.peers[i].link.Degraded || l.peers[i].writeTicks != 0
+		return !slow && !l.followers[i].needsHeartbeat && !l.overdue(i)
+	}
 	a, b := &l.peers[i], &l.peers[j]
 	switch preferred := l.index(l.election.balanceTarget()); {
 	case healthy(i) != healthy(j):
