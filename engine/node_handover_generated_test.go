@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,14 +30,18 @@ func TestHandoverLeavesWritesNoSlower(t *testing.T) {
 	for seed := range uint64(count) {
 		seeds = append(seeds, seed)
 	}
+	moving := []uint64{10, 15, 37} // their leaders must hand over
 	if count == 0 {
-		seeds = []uint64{0, 1, 2, 3, 23, 37} // v0.7.0 fails the last two
+		seeds = append([]uint64{0, 2, 23, 56}, moving...)
 	}
 	for _, seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := newHandoverScenario(seed)
 			on, off := s.run(t, false), s.run(t, true)
 			t.Logf("%+v\nwith the rule %+v, without it %+v", s, on, off)
+			if on.Handovers == 0 && slices.Contains(moving, seed) {
+				t.Error("no leader has handed over")
+			}
 			// A stall or a timeout moves the leader without the rule too, by chance perhaps to a better place.
 			if limit := max(off.After, off.Before)*11/10 + 5*time.Millisecond; on.After > limit {
 				t.Errorf("the rule leaves writes at %v, and KeepSlowLeader at %v", on.After, off.After)
@@ -59,10 +64,30 @@ type handoverScenario struct {
 	Period time.Duration
 	Bytes  int
 
-	Fault        string
-	Victims      []wire.NodeID // one after the other; 0 stands for all nodes
-	Extra        time.Duration // that a slow sync or round trip takes
+	Faults       []handoverFault // one after the other
+	SlowDisk     time.Duration   // added to node 1's syncs from the first fault on, and never repaired
+	Extra        time.Duration   // that a slow sync or round trip takes
 	Lasts, Pause time.Duration
+}
+
+type handoverFault struct {
+	Kind   string
+	Victim wire.NodeID // 0 stands for all nodes
+}
+
+// readRate is the bandwidth of every link during a burst of reads, whose replies fill the links of whichever node leads.
+const readRate = 40 * mbit
+
+// replyingTransport counts replies to imaginary clients, because a Loopback has no client connections.
+type replyingTransport struct {
+	transport.Transport
+	replies *atomic.Uint64
+}
+
+func (r replyingTransport) Stats() transport.Stats {
+	s := r.Transport.Stats()
+	s.ClientBytesSent = r.replies.Load()
+	return s
 }
 
 func oneOf[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
@@ -76,16 +101,24 @@ func newHandoverScenario(seed uint64) handoverScenario {
 		Seed: seed, Sync: oneOf(r, ms/5, ms, 4*ms), Groups: oneOf(r, 1, 1, 1, 4),
 		Prefer: oneOf[wire.NodeID](r, 0, 0, 1), Lease: oneOf(r, 0, 0, 0, time.Second),
 		Client: oneOf(r, 1, anyNode()), Period: oneOf(r, 40*ms, 150*ms, 400*ms), Bytes: oneOf(r, 10, 2000),
-		Fault: oneOf(r, "delay", "delay", "delay out", "bandwidth", "disk", "stall"),
-		Extra: oneOf(r, 30*ms, 100*ms, 150*ms, 250*ms),
-		Lasts: oneOf(r, 2, 4, 5, 7, time.Duration(12)) * time.Second, Pause: oneOf(r, 1, 10, time.Duration(25)) * time.Second,
 	}
+	kinds := []string{"delay", "delay", "delay out", "bandwidth", "disk", "stall"}
+	kind := oneOf(r, kinds...)
+	s.Extra = oneOf(r, 30*ms, 100*ms, 150*ms, 250*ms)
+	s.Lasts = oneOf[time.Duration](r, 2, 4, 5, 7, 12) * time.Second
+	s.Pause = oneOf[time.Duration](r, 1, 10, 25) * time.Second
 	for i := range size {
 		s.Sites = append(s.Sites, oneOf(r, i, i, r.IntN(size)))
 		s.Spokes = append(s.Spokes, oneOf(r, ms, 5*ms, 10*ms, 10*ms, 15*ms, 30*ms))
 	}
 	for range oneOf(r, 1, 1, 2, 4) {
-		s.Victims = append(s.Victims, oneOf(r, 1, 1, 1, 1, anyNode(), anyNode(), 0))
+		s.Faults = append(s.Faults, handoverFault{kind, oneOf(r, 1, 1, 1, 1, anyNode(), anyNode(), 0)})
+	}
+	if seed%2 == 0 { // a mix of faults
+		s.SlowDisk = oneOf(r, 0, 60*ms)
+		for i := range s.Faults {
+			s.Faults[i].Kind = oneOf(r, "reads", kind, oneOf(r, kinds...))
+		}
 	}
 	return s
 }
@@ -103,19 +136,34 @@ func (s handoverScenario) run(t *testing.T, keep bool) (o handoverOutcome) {
 		defer load.start(c.Nodes[s.Client], s.Bytes, s.Period)()
 		time.Sleep(2 * time.Second)
 		o.Before = load.mean(4 * time.Second)
-		for i, victim := range s.Victims {
+		for i, fault := range s.Faults {
 			if i > 0 {
 				time.Sleep(s.Pause)
 			}
-			s.apply(c, s.Fault, victim)
-			time.Sleep(s.Lasts)
-			s.apply(c, "", 0)
+			s.inject(c, fault)
 		}
 		time.Sleep(time.Minute)
 		o.After = load.mean(8 * time.Second)
 		o.Handovers = c.handovers()
 	})
 	return o
+}
+
+// inject applies a fault for s.Lasts.
+func (s handoverScenario) inject(c *cluster, f handoverFault) {
+	defer s.apply(c, "", 0)
+	if f.Kind != "reads" {
+		s.apply(c, f.Kind, f.Victim)
+		time.Sleep(s.Lasts)
+		return
+	}
+	const perSecond = 20
+	for range perSecond * s.Lasts / time.Second {
+		leader := c.leader()
+		s.apply(c, f.Kind, leader.c.Node)
+		leader.c.Transport.(replyingTransport).replies.Add(readRate / perSecond)
+		time.Sleep(time.Second / perSecond)
+	}
 }
 
 func (s handoverScenario) start(t *testing.T, keep bool) *cluster {
@@ -129,7 +177,11 @@ func (s handoverScenario) start(t *testing.T, keep bool) *cluster {
 		c.Prefer = s.Prefer
 		c.Lease = s.Lease
 		c.KeepSlowLeader = keep
+		if slices.ContainsFunc(s.Faults, func(f handoverFault) bool { return f.Kind == "reads" }) {
+			c.Transport = replyingTransport{c.Transport, new(atomic.Uint64)}
+		}
 	})
+	s.SlowDisk = 0
 	s.apply(c, "", 0)
 	time.Sleep(4 * time.Second)
 	c.must(c.leader().Group(1).Transfer(t.Context(), 1))
@@ -143,6 +195,9 @@ func (s handoverScenario) apply(c *cluster, fault string, victim wire.NodeID) {
 	}
 	for from, n := range c.Nodes {
 		sync := s.Sync
+		if from == 1 {
+			sync += s.SlowDisk
+		}
 		if hit("disk", from) {
 			sync += s.Extra
 		}
@@ -155,12 +210,15 @@ func (s handoverScenario) apply(c *cluster, fault string, victim wire.NodeID) {
 			if a, b := s.Sites[from-1], s.Sites[to-1]; a != b {
 				trip = s.Spokes[a] + s.Spokes[b]
 			}
-			if hit("delay", from, to) || hit("delay out", from) {
+			if hit("delay", from, to) || hit("delay out", from) || hit("reads", from) {
 				trip += s.Extra
 			}
 			link := transport.Fault{DelayMin: trip / 2, DelayMax: trip/2 + trip/40}
 			if hit("bandwidth", from, to) {
 				link.Bandwidth = mbit / 5
+			}
+			if fault == "reads" {
+				link.Bandwidth = readRate
 			}
 			c.Net.SetLink(from, to, link)
 		}

@@ -267,3 +267,43 @@ func TestRepliesCountAsLoad(t *testing.T) {
 		})
 	}
 }
+
+// TestHarmlessDiskChangesNoVerdict adds a second fault to a slow disk that no write waits for. The disk must neither keep
+// the leader from returning, nor spare its peers the trial.
+func TestHarmlessDiskChangesNoVerdict(t *testing.T) {
+	const ms = time.Millisecond
+	for kind, want := range map[string]uint64{"delay": 1, "stall": 1, "reads": 0} {
+		t.Run(kind, func(t *testing.T) {
+			s := handoverScenario{
+				Sites: []int{0, 1, 2}, Spokes: []time.Duration{10 * ms, 10 * ms, 10 * ms}, Sync: ms, Prefer: 1,
+				Client: 1, Period: 150 * ms, Bytes: 10,
+				Faults: []handoverFault{{kind, 1}}, SlowDisk: 120 * ms, Extra: 300 * ms, Lasts: 6 * time.Second,
+			}
+			if o := s.run(t, false); o.Handovers != want || o.After > o.Before+5*ms {
+				t.Errorf("%+v, want %d handovers and no slower writes", o, want)
+			}
+		})
+	}
+}
+
+// TestIdleGroupsAvoidStalledDisk has groups that write nothing, and so cannot see that their preferred leader's disk stalls.
+func TestIdleGroupsAvoidStalledDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := handoverScenario{Sites: []int{0, 0, 0}, Groups: 4, Prefer: 1}.start(t, false)
+		for _, g := range c.Nodes[1].groups {
+			c.must(g.Transfer(t.Context(), 2))
+		}
+		time.Sleep(time.Second)
+		c.Nodes[1].c.FS.(slowDisk).extra.Store(int64(time.Minute))
+		defer c.Nodes[1].c.FS.(slowDisk).extra.Store(0)
+		c.propose("x")
+		for range 300 {
+			time.Sleep(100 * time.Millisecond)
+			for _, g := range c.Nodes[2].groups {
+				if !g.ledHere() {
+					t.Fatalf("group %d has lost its leader", g.id)
+				}
+			}
+		}
+	})
+}

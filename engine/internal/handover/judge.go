@@ -2,7 +2,7 @@
 // safety does not depend on it. docs/internals/handover.md explains the design.
 //
 // In each step, every voter measures how long the votes of a quorum take to reach it, and reports that commit time to
-// the others. A leader hands over once its commits are much slower than they have been, and than a peer's would be.
+// the others. A leader hands over once its commit time is much longer than both its own best and a peer's.
 package handover
 
 import (
@@ -45,7 +45,7 @@ type Sample struct {
 	CPU   time.Duration // CPU time that the process has used, per second
 	Rate  float64       // bytes per second that it has sent to its clients and over its busiest link
 
-	Backlogged bool // commands have waited because the log's queue was full
+	Backlogged bool // commands have waited for room in the log's queue, or for memory
 }
 
 // Verdict tells a node to hand over the groups that it leads.
@@ -61,18 +61,19 @@ type Judge struct {
 	now      int64 // when the latest step began
 	peers    []peer
 
-	machine  machine
-	commits  history
-	own      Report // the fields that are the same for all peers
-	led      int    // steps in a row in which this node has led
-	padded   int    // steps in a row in which it has padded its reports
-	unpadded int    // steps in a row in which it has not
+	machine   machine
+	commits   history
+	diskWaits series // the samples of commits that this node's own disk has set, and 0 for the others
+	own       Report // the fields that are the same for all peers
+	led       int    // steps in a row in which this node has led
+	padded    int    // steps in a row in which it has padded its reports
+	unpadded  int    // steps in a row in which it has not
 
 	trial      trial
 	selfTest   selfTest
 	hold       hold
-	quarantine int // healthy steps that this node needs after a handover, before it may be given leadership
-	origin     origin
+	quarantine int // healthy steps that this node needs after a handover or a stall, before it may be given leadership
+	displaced  displaced
 
 	verdict Verdict
 	moving  int // steps for which further transfers still belong to the last move
@@ -89,10 +90,10 @@ func (j *Judge) Receive(from wire.NodeID, r Report, now int64) {
 	}
 	if r.Moved && !p.last.Moved {
 		j.hold.start(p.commits.median())
-		j.origin.handedOver(from)
+		j.displaced.handedOver(from)
 	}
 	if r.Leads && !p.last.Leads {
-		j.origin.elected(from)
+		j.displaced.elected(from)
 	}
 	p.receive(r, now, j.since)
 }
@@ -128,14 +129,20 @@ func (j *Judge) Degraded() (ids []wire.NodeID) {
 	return ids
 }
 
-// Displaced returns the peer that led before a handover, or 0 if its clients would gain little from its return. They
-// probably run near that peer, and now pay for the round trip to this node.
+// Displaced returns the first of the displaced leaders that is healthy again, or 0 if its clients would gain little from
+// its return. They probably run near that peer, and now pay for the round trip to this node.
 func (j *Judge) Displaced() wire.NodeID {
-	p := j.peer(j.origin.id)
-	if p == nil || p.trips.best+j.commits.best <= p.commits.rank(0)+leastGain {
-		return 0
+	for _, id := range j.displaced.before(self) {
+		p := j.peer(id)
+		if p == nil || !p.measured || p.last.Degraded {
+			continue
+		}
+		if p.trips.best+j.commits.best <= p.commits.rank(0)+leastGain {
+			return 0
+		}
+		return id
 	}
-	return p.id
+	return 0
 }
 
 // cloggedSteps is the longest delay of a leader's reports that leaves enough time for a trial and a transfer.
@@ -171,7 +178,7 @@ func (j *Judge) Step(s Sample) Verdict {
 	j.machine.add(&s)
 	j.estimate(&s)
 	j.noteLeadership(&s)
-	j.backOff()
+	j.backOff(&s)
 
 	fast := j.commits.slowSamples() < few
 	if fast {
@@ -235,11 +242,16 @@ func (j *Judge) estimate(s *Sample) {
 	slices.SortFunc(votes, func(a, b vote) int { return cmp.Compare(a.took, b.took) })
 	last := votes[s.Quorum-1]
 	j.own.Commit = max(last.took, s.Late)
-	if s.Backlogged || j.quarantine > 0 { // commands wait for the disk after all, or may have done so while this node led
+	if s.Backlogged { // commands wait for the disk, even if the quorum does not
 		j.own.Commit = max(j.own.Commit, j.machine.disk)
 	}
 	j.own.Queue = last.queue
 	j.commits.add(j.own.Commit)
+	if j.own.Commit == j.machine.disk {
+		j.diskWaits.add(j.machine.disk)
+	} else {
+		j.diskWaits.add(0)
+	}
 
 	// The padding can make the other links slower than the leader's, whose steady queue must not pass the trial for them.
 	padded := slices.DeleteFunc(votes, func(v vote) bool { return v.full })
@@ -258,18 +270,18 @@ func (j *Judge) noteLeadership(s *Sample) {
 		j.moving = window
 		j.hold.start(j.commits.median())
 		j.quarantine = window
-		j.origin.handedOver(self)
+		j.displaced.handedOver(self)
 	}
 	if j.led == 1 {
-		j.origin.elected(self)
+		j.displaced.elected(self)
 	}
-	j.origin.step()
+	j.displaced.step()
 	j.own.Leads = s.Leads
 	j.own.Moved = j.moving > 0
 }
 
 // backOff advances the hold and the quarantine.
-func (j *Judge) backOff() {
+func (j *Judge) backOff(s *Sample) {
 	j.own.Slow = j.commits.slow()
 	leaderSlow := j.own.Leads && j.own.Slow && !j.hold.improved(j.commits.median())
 	linkSlow := false // a throttled follower's other links are idle, and look fast
@@ -287,6 +299,9 @@ func (j *Judge) backOff() {
 		if outdone || linkSlow {
 			j.quarantine = window
 		}
+	}
+	if s.Wrote && s.Write > max(few*j.interval, muchSlower(j.own.Commit)) { // idle groups cannot see a stall themselves
+		j.quarantine = window
 	}
 	j.own.Degraded = outdone || j.quarantine > 0
 }
@@ -354,11 +369,11 @@ func (j *Judge) decide() (v Verdict) {
 	return v
 }
 
-// recovered reports whether the latest sample was fast. It then says nothing about the load that the slow ones had.
+// recovered reports whether the latest sample was fast. The load may have ended, so a trial would be too easy.
 func (j *Judge) recovered() bool { return j.own.Commit <= muchSlower(j.commits.best) }
 
 // diskBound reports whether this node's own disk explains most of its estimates.
-func (j *Judge) diskBound() bool { return j.machine.writes.median() > j.commits.median()/2 }
+func (j *Judge) diskBound() bool { return j.diskWaits.median() > j.commits.median()/2 }
 
 // cause names the largest part of this node's estimates. A wait for the CPU comes first, since it lengthens the others.
 func (j *Judge) cause() string {

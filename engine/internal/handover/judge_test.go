@@ -160,7 +160,7 @@ func TestDegradedLeaderMovesOnce(t *testing.T) {
 				}
 				for range 10 {
 					m.expect(0, 3*time.Second)
-					if !m.avoided() {
+					if name != "disk" && !m.avoided() { // a follower cannot tell whether commands would wait for its disk
 						t.Fatalf("the node counts as healthy at %v", m.now)
 					}
 				}
@@ -209,6 +209,12 @@ func TestNoReasonToMove(t *testing.T) {
 		"a slow disk that no write waits for": func(m *model, _ *node) {
 			m.full = false
 			m.leader.disk = 100 * ms
+		},
+		"full links beside such a disk": func(m *model, n *node) {
+			m.full = false
+			m.leader.disk = 80 * ms
+			m.queue = 100 * ms
+			n.bandwidth = 25e3
 		},
 		"bursts that fill the links": func(m *model, n *node) {
 			n.bandwidth = 5e6
@@ -435,4 +441,35 @@ func TestTrialJudgesPaddedLinks(t *testing.T) {
 	if queue := j.Report(1, now).Queue; queue != 110*time.Millisecond {
 		t.Errorf("the padding adds 110 ms, but the report says %v", queue)
 	}
+}
+
+// TestDisplacedLeadersReturnInTurn checks that a leader which stays slow does not keep its successor from returning.
+func TestDisplacedLeadersReturnInTurn(t *testing.T) {
+	m := newModel(t, 0, 0, 0, 0, 0)
+	for _, n := range m.nodes {
+		n.judge = New(int64(m.now), Interval)
+		n.delay = 5 * ms
+	}
+	m.expect(0, 5*time.Second)
+	expect := func(want wire.NodeID) {
+		t.Helper()
+		m.expect(0, 10*time.Second)
+		if got := m.leader.judge.Displaced(); got != want {
+			t.Fatalf("node %d would give the leadership back to node %d, want %d", m.leader.id, got, want)
+		}
+	}
+	m.leader.delay = 100 * ms
+	m.expect(1, 10*time.Second)
+	second := m.leader
+	second.delay = 100 * ms
+	m.expect(1, 30*time.Second)
+	second.delay = 5 * ms
+	expect(second.id)
+	m.leader = second
+	m.nodes[0].delay = 5 * ms
+	expect(1)
+	m.leader = m.nodes[0]
+	expect(0)
+	m.leader = second // an operator's choice
+	expect(0)
 }
