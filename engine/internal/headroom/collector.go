@@ -8,13 +8,11 @@ import (
 
 // A Collector forces garbage collections while memory is short. An idle process would take minutes to notice that data was
 // deleted, and one without GOMEMLIMIT would let garbage exceed its limit. The heap may mostly belong to the embedding
-// program, so only the node's own work justifies a collection.
+// program, so only the node's own work justifies a collection, unless garbage is about to end the process.
 type Collector struct {
-	forced  int   // collections since the node last did enough work
-	written int64 // the bytes that the log had written then
-	freed   int64 // what the state has lost since then
-	state   int64
-	peak    int64 // the largest size of the state since the last collection
+	forced int   // collections since the node last did enough work
+	last   Work  // its figures at that time
+	peak   int64 // the largest size of the state since the last collection
 }
 
 // Work describes what a node has done to the heap.
@@ -28,19 +26,17 @@ type Work struct {
 func (c *Collector) Step(g *Gauge, m *MemoryMeter, w Work) { c.step(g, m, w, collect) }
 
 func (c *Collector) step(g *Gauge, m *MemoryMeter, w Work, collect func(urgent bool) bool) {
-	c.freed += max(c.state-w.State, 0)
-	c.state = w.State
 	c.peak = max(c.peak, w.State)
-	if w.Written-c.written+c.freed > m.Used/128 {
-		*c = Collector{written: w.Written, state: c.state, peak: c.peak}
+	resized := max(w.State-c.last.State, c.last.State-w.State) > m.Used/128
+	if resized || w.Written-c.last.Written > m.Used {
+		c.forced = 0
+		c.last = w
 	}
-	if c.forced == 2 { // the second one frees the buffers and the views that the work still held at the first
-		return
-	}
+	allowed := c.forced < 2 // the second one frees the buffers and the views that the work still held at the first
 	urgent := m.Garbage > g.Reserve/2 && g.Free-m.Garbage < g.Reserve/4
 	shrunk := g.Scarce && c.peak-w.State > g.Size/32
 	full := g.Full && m.Used > g.Size/8 // otherwise other processes have taken the memory
-	due := urgent || shrunk || full
+	due := urgent || allowed && (shrunk || full)
 	if due && collect(urgent) && !w.Repacking {
 		c.forced++
 		c.peak = w.State

@@ -125,7 +125,8 @@ func TestReserveFollowsState(t *testing.T) {
 	}
 }
 
-// However short the memory is, a node that does little must leave its host's heap alone.
+// However short the memory is, a store of constant size must leave its host's heap alone. Garbage must not end the
+// process, though, and reads make garbage without any write.
 func TestOnlyOwnWorkForcesCollections(t *testing.T) {
 	var c Collector
 	var g Gauge
@@ -146,10 +147,15 @@ func TestOnlyOwnWorkForcesCollections(t *testing.T) {
 	expect("a warning", 200<<20, 0)
 	expect("the start", 0, 2)
 	expect("small writes", 0, 0)
+	for range 20 {
+		w.Written += 20 << 20
+		expect("overwrites", 0, 0)
+	}
+	w.Written += m.Used
+	expect("writes of the size of the heap", 0, 2)
 	w.State /= 2
 	expect("a deletion", 0, 2)
 	m.Garbage = 200 << 20
-	expect("the host's garbage", m.Garbage, 0)
-	w.Written += m.Garbage
-	expect("the node's garbage", m.Garbage, 2)
+	expect("garbage that fits", m.Garbage+30<<20, 0)
+	expect("garbage at the limit", m.Garbage, 100)
 }
