@@ -24,14 +24,9 @@ type memorySaver struct {
 	worked  atomic.Bool
 }
 
-// receiptListBytes is about the least memory that a list of receipts takes.
-const receiptListBytes = 160
-
 func (w *memoryWatch) measure(n *Node, state int64, holdsState bool) {
 	for _, g := range n.groups {
-		if g.store == nil {
-			state += receiptListBytes * int64(g.applier.ReceiptLists())
-		}
+		state += int64(g.applier.ReceiptMemory())
 	}
 	r, ok := w.meter.Read(state, holdsState)
 	if !ok {

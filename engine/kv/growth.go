@@ -107,6 +107,13 @@ func (b bounded) Ceiling() uint64 { return b.x.ceiling }
 
 func (b bounded) ReceiptLists() uint64 { return b.x.rows - b.x.live - b.x.dead }
 
+func (b bounded) ReceiptMemory() uint64 {
+	if b.x.inMemory == nil {
+		return 0
+	}
+	return uint64(b.x.inMemory.receiptBytes)
+}
+
 func (b bounded) SaveMemory(tight bool) bool {
 	return b.x.inMemory != nil && b.x.inMemory.save(tight, &b.x.head)
 }

@@ -32,7 +32,8 @@ type memory struct {
 	successor     *memory // the copy that reclaim is making, or nil
 	copied        int     // the positions below this are in successor
 
-	repacker repacker
+	receiptBytes int64 // the length of all lists of receipts, which head.bytes leaves out
+	repacker     repacker
 }
 
 func newMemory() *memory { return &memory{index: newIndex(), records: newRecords()} }
@@ -78,6 +79,9 @@ func (m *memory) set(old record, it *item) int {
 	if was&flagDeadline != 0 {
 		m.expiry.set(pos, false, m.expiresBefore(old))
 	}
+	if holdsReceipts(old.key()) {
+		m.receiptBytes += int64(len(it.value) - old.valueLen())
+	}
 	r := m.records.edit(m.found, old, it.size())
 	r.update(it)
 	if m.used += int64(len(r) - len(old)); was&flagPresent == 0 || r.flags() != flagPresent {
@@ -98,6 +102,9 @@ func (m *memory) link(row uint64, at ref, r record) int {
 		e.row, e.at = uint32(pos), at
 	} else {
 		m.index.add(entry{m.foundHash, uint32(pos), at})
+	}
+	if holdsReceipts(r.key()) {
+		m.receiptBytes += int64(r.valueLen())
 	}
 	if m.used += int64(len(r) + overheadBytes); r.flags() != flagPresent {
 		m.list(pos, r, true)

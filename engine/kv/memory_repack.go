@@ -24,7 +24,8 @@ type repacker struct {
 func (m *memory) save(tight bool, h *head) (worked bool) {
 	p := &m.repacker
 	p.tight = tight
-	p.peak = max(p.peak, int64(h.bytes))
+	size := int64(h.bytes) + m.receiptBytes
+	p.peak = max(p.peak, size)
 	if m.successor != nil { // it began while there was room, and only writes would finish it
 		for i := 0; i < orderStep/reclaimStep && m.successor != nil; i++ {
 			m.reclaim()
@@ -38,8 +39,8 @@ func (m *memory) save(tight bool, h *head) (worked bool) {
 	if h.ceiling != 0 {
 		worthwhile = p.peak / 64
 	}
-	if gaps := p.peak - int64(h.bytes) + m.garbage - p.garbage; p.left == 0 && gaps > max(worthwhile, garbageMin) {
-		*p = repacker{tight: tight, peak: int64(h.bytes), garbage: m.garbage, left: repackPasses}
+	if gaps := p.peak - size + m.garbage - p.garbage; p.left == 0 && gaps > max(worthwhile, garbageMin) {
+		*p = repacker{tight: tight, peak: size, garbage: m.garbage, left: repackPasses}
 		m.records.retireChunks()
 	}
 	worked = p.left > 0

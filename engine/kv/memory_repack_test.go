@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
 	"github.com/paxbench/paxbench/internal/base/feature"
 )
 
@@ -113,5 +115,35 @@ func TestShorterValueFreesMemory(t *testing.T) {
 		if held := cap(m.records.at(0)); held >= 2*int(m.bytes) {
 			t.Fatalf("a value of %d bytes holds %d", size, held)
 		}
+	}
+}
+
+// Receipts count towards no limit. Purging them must free their memory all the same, in lists of any length.
+func TestPurgeFreesMemory(t *testing.T) {
+	for _, length := range []int{receipts.Kept, 3 * receipts.Kept} {
+		empty := heapInUse()
+		m := New()
+		m.level = feature.ReceiptExpiry
+		list := make([]byte, length*receipts.Bytes)
+		for i := range 1 << 16 {
+			m.execute(nil, AppendPut(nil, le.AppendUint16([]byte(reserved), uint16(i)), list))
+		}
+		m.save(true, &m.head)
+		full := heapInUse() - empty
+		counted := bounded{&m.executor}.ReceiptMemory
+		before := counted()
+		for part := range upkeep.ReceiptParts {
+			m.execute(nil, upkeep.AppendPurgeReceipts(nil, part, 1e9))
+		}
+		for m.save(true, &m.head) {
+			runtime.GC()
+		}
+		if left := heapInUse() - empty; left > full/2 {
+			t.Errorf("lists of %d receipts took %d bytes, and take %d after the purge", length, full, left)
+		}
+		if before != uint64(len(list))<<16 || counted() != 0 {
+			t.Errorf("the store reports %d bytes of receipts, and %d after the purge", before, counted())
+		}
+		runtime.KeepAlive(m)
 	}
 }

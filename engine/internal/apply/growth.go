@@ -11,6 +11,9 @@ func (a *Applier) Ceiling() uint64 { return a.shared.ceiling.Load() }
 // ReceiptLists returns [upkeep.Growth.ReceiptLists] at the applied slot, or 0 for any other state machine.
 func (a *Applier) ReceiptLists() uint64 { return a.shared.receiptLists.Load() }
 
+// ReceiptMemory does the same for [upkeep.Growth.ReceiptMemory].
+func (a *Applier) ReceiptMemory() uint64 { return a.shared.receiptMemory.Load() }
+
 // SaveMemory asks the applier to call [upkeep.Growth.SaveMemory], and passes the result to done.
 func (a *Applier) SaveMemory(tight bool, done func(worked bool)) {
 	a.ReadState(func(st *State, _ string) {

@@ -107,6 +107,7 @@ func (a *Applier) publishSize() {
 	if a.bounded != nil {
 		a.shared.ceiling.Store(a.growth().Ceiling())
 		a.shared.receiptLists.Store(a.growth().ReceiptLists())
+		a.shared.receiptMemory.Store(a.growth().ReceiptMemory())
 	}
 	if a.sizer != nil {
 		s := a.sizer.StateSize()

@@ -32,8 +32,9 @@ type shared struct {
 	lostAt aligned.Uint64    // the applied slot when storeLost was set
 	size   [4]aligned.Uint64 // see StateSize
 
-	ceiling      aligned.Uint64 // see Ceiling
-	receiptLists aligned.Uint64 // see ReceiptLists
+	ceiling       aligned.Uint64 // see Ceiling
+	receiptLists  aligned.Uint64 // see ReceiptLists
+	receiptMemory aligned.Uint64 // see ReceiptMemory
 }
 
 // Applied returns the last applied slot.

@@ -26,6 +26,9 @@ type Growth interface {
 	// ReceiptLists returns the number of records that hold receipts of idempotency keys. api.StateSize leaves them out.
 	ReceiptLists() uint64
 
+	// ReceiptMemory returns the bytes of the receipts in those records. It is 0 for a store on disk.
+	ReceiptMemory() uint64
+
 	// SaveMemory sets whether the process lacks the memory for a copy of the state. If so, the store takes a short step to
 	// free what deletions have left, and reports whether it has. The replicated state does not change.
 	SaveMemory(tight bool) (worked bool)
