@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"slices"
 
 	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
@@ -55,7 +54,7 @@ func (g *Group) newSnapshots() *snapshotter.Keeper {
 		ChunkItems: l.ReceiverItems, ChunkBytes: l.ReceiverBytes, ChunkMemory: g.node.budget().Chunks, Log: g.log,
 		Free: c.snapshotSpace, LogOnDisk: c.Mode == paxos.ModeMulti, Sending: &g.node.snapshotsSent,
 		LogFree: g.node.logSpace, Groups: c.Groups, Stretch: c.StretchLog,
-		Slowest: g.slowestMember, Absent: g.voterAbsent, Follows: g.follows,
+		Slowest: g.slowestMember, Follows: g.follows,
 	}, snapshotHost{g})
 }
 
@@ -64,8 +63,7 @@ func (g *Group) follows() bool {
 	return g.node.c.Mode == paxos.ModeMulti && g.loop.Leader() != 0 && !g.ledHere()
 }
 
-// slowestMember implements snapshotter.Config.Slowest. Only the leader knows how far the members are. A follower may lead by
-// the time that an absent voter returns, so it assumes that such a voter needs everything.
+// slowestMember implements snapshotter.Config.Slowest. Only the leader knows how far the members are.
 func (g *Group) slowestMember() wire.Slot {
 	if g.loop.Leader() == 0 {
 		return 0
@@ -78,20 +76,7 @@ func (g *Group) slowestMember() wire.Slot {
 		}
 		return chosen - min(lag, chosen)
 	}
-	if g.voterAbsent() {
-		return 0
-	}
 	return math.MaxUint64
-}
-
-// voterAbsent reports whether a voter that needs the log is not connected.
-func (g *Group) voterAbsent() bool {
-	n := g.node
-	absent := func(id wire.NodeID) bool {
-		needsLog := id != n.c.Node && !slices.Contains(n.c.Auxiliary, id)
-		return needsLog && n.tcp != nil && n.tcp.PeerAddr(id) == ""
-	}
-	return slices.ContainsFunc(g.loop.Members().Voters, absent)
 }
 
 // stateBytes returns the size of the state, or else of its store's files. It is 0 if both are unknown.

@@ -62,9 +62,6 @@ type Config struct {
 	// Slowest returns a slot that every member is thought to have, even one that is down. It may be nil.
 	Slowest func() wire.Slot
 
-	// Absent reports whether a voter is not connected. It may be nil.
-	Absent func() bool
-
 	// Follows reports whether another node leads, and so will serve the peers that lag. It may be nil.
 	Follows func() bool
 

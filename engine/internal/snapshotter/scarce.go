@@ -32,14 +32,14 @@ func (k *Keeper) affords(logBytes int64) bool {
 }
 
 // forSlowMember lowers a store's trim point for a member that is behind. The shortened log may not cover
-// even a second of writes, and a snapshot may not fit. The log for an absent member must not take the reserve, or
-// the running quorum would refuse writes because of it.
+// even a second of writes, and a snapshot may not fit. That log must not take the reserve, or the quorum would refuse
+// writes because of a member that may be absent. pin keeps more for a member that is fetching.
 func (k *Keeper) forSlowMember(trim wire.Slot, logBytes int64) wire.Slot {
 	const slowLimits = 5
 	if k.store == nil || k.c.Slowest == nil || logBytes >= slowLimits*k.limit.Load() {
 		return trim
 	}
-	if k.c.Absent != nil && k.c.Absent() && k.free() < k.reserve.Load()+2*k.limit.Load() {
+	if k.free() < k.reserve.Load()+2*k.limit.Load() {
 		return trim
 	}
 	slowest := k.c.Slowest()

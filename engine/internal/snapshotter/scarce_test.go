@@ -9,18 +9,23 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// The log for an absent member must go before it takes the reserve.
+// The log for an absent member must go before it takes the reserve, even if the member is still connected. A member that
+// is catching up must keep it.
 func TestAbsentMemberGetsOnlySpareSpace(t *testing.T) {
 	k, _ := storeKeeper(t, 0)
 	k.LimitLog(1 << 20)
 	k.SetReserve(48 << 20)
 	k.c.Slowest = func() wire.Slot { return 5 }
-	k.c.Absent = func() bool { return true }
 	for free, want := range map[int64]wire.Slot{60 << 20: 5, 49 << 20: 10} {
 		k.c.Free = func() int64 { return free }
 		if got := k.pin(10); got != want {
 			t.Errorf("with %d bytes free, it trims to %d, want %d", free, got, want)
 		}
+	}
+	k.c.Free = func() int64 { return 40 << 20 }
+	k.Fetching(2, 5)
+	if got := k.pin(10); got != 5 {
+		t.Errorf("it trims to %d, although a member is fetching from slot 5", got)
 	}
 }
 
@@ -83,6 +88,7 @@ func TestFallbackStaysWhileItFits(t *testing.T) {
 func TestShortLogReachesSlowMember(t *testing.T) {
 	k, _ := storeKeeper(t, 0)
 	k.LimitLog(1 << 20)
+	k.c.Free = func() int64 { return 60 << 20 }
 	k.store.trimmed.Store(5)
 	for slowest, want := range map[wire.Slot]wire.Slot{4: 10, 5: 5, 20: 10} {
 		k.c.Slowest = func() wire.Slot { return slowest }

@@ -257,7 +257,7 @@ func (k *Keeper) used() {
 }
 
 // A store stops its node if the disk is full, so a snapshot leaves as much space free as the state takes, up to
-// the reserve. It checks that after every spareStep bytes, and gives up before the store would refuse writes because of it.
+// the reserve. It checks that after every spareStep bytes. Only a state that is smaller than the reserve may take part of it.
 const spareStep = 8 << 20
 
 // spare returns the space that a snapshot of the given size must leave. The reserve is 0 unless the node measures it.
