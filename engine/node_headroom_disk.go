@@ -67,22 +67,30 @@ func (w *diskWatch) step(n *Node) {
 		g.snapshots.LimitLog((limit + groups - 1) / groups)
 		g.snapshots.SetReserve(reserve)
 	}
-	w.last = d
-	written := n.wal.Stats().Bytes
-	drained := d.Draining() && written-w.urgedAt >= urgeEvery
-	if drained && d.Critical() && !n.c.ShortageWarnOnly { // a backup keeps the garbage of the writes since it began
+	urgent, endBackups := w.urgency(d, n.wal.Stats().Bytes, w.gauge.Full && !wasFull)
+	if endBackups && !n.c.ShortageWarnOnly {
 		for _, g := range n.groups {
 			g.snapshots.AbortStream()
 		}
-	}
-	urgent := drained || w.gauge.Full && !wasFull
-	if urgent || !d.Draining() {
-		w.urgedAt = written
 	}
 	if urgent || time.Since(w.freedAt) >= time.Second/2 {
 		w.freedAt = time.Now()
 		w.free(n, d, limit, urgent)
 	}
+}
+
+// urgency records a measurement, and reports whether space must be freed at once. That includes the first step in which the
+// disk drains, because the throttle then needs seconds to pass urgeEvery. A backup keeps the garbage of the writes since it
+// began, so it must end if they continue on a critical disk.
+func (w *diskWatch) urgency(d headroom.Disk, written uint64, becameFull bool) (urgent, endBackups bool) {
+	due := d.Draining() && written-w.urgedAt >= urgeEvery
+	endBackups = due && d.Critical() && w.last.Critical()
+	urgent = due || becameFull
+	if urgent {
+		w.urgedAt = written
+	}
+	w.last = d
+	return urgent, endBackups
 }
 
 // volumes measures the node's disks, with what it has and needs on each.
