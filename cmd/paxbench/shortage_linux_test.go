@@ -99,6 +99,52 @@ func TestFullDiskIsRescued(t *testing.T) {
 	}
 }
 
+// A node that has missed the log of a full store can neither take a snapshot, nor apply the deletions that would make room
+// for one. status must point to the manual's steps, and they must work without deleting a key or enlarging the others' disks.
+func TestNodeReturnsToFullDisks(t *testing.T) {
+	testlong.Only(t)
+	t.Parallel()
+	ownMounts(t)
+	c := founders(t, 3, 3)
+	start := func(id wire.NodeID, more ...string) {
+		c.servers[id] = startServer(t, serveArgs(int(id), c.dirs[id], c.peers[id], append(more, "--store", "disk")...)...)
+	}
+	for id, dir := range c.dirs {
+		disk := filepath.Dir(dir)
+		noError(t, unix.Mount("tmpfs", disk, "tmpfs", 0, "size=128m"))
+		t.Cleanup(func() { noError(t, unix.Unmount(disk, unix.MNT_DETACH)) })
+		start(id, "--bootstrap")
+	}
+	raw := dialRaw(t, c.addrs[1], c.addrs[2], c.addrs[3])
+	awaitGrowth(raw, kv.StatusOK)
+	kvAt(c, 1, "put k before", exitOK, "")
+	fillStore(c, raw)
+	c.servers[3].end(t)
+	value := make([]byte, 128<<10)
+	for range 250 { // even refused writes pass through the log
+		rand.Read(value)
+		raw.status(kv.AppendPut(nil, []byte("0/0"), value))
+	}
+	kvAt(c, 1, "put k missed", exitOK, "")
+	start(3)
+	testcluster.Eventually(t, "status has the remedy", func() bool {
+		_, out, _ := c.admin("status")
+		return strings.Contains(out, "Bring a node back")
+	})
+
+	c.servers[3].end(t)
+	noError(t, unix.Mount("", filepath.Dir(c.dirs[3]), "", unix.MS_REMOUNT, "size=256m"))
+	noError(t, os.RemoveAll(filepath.Join(c.dirs[3], "state")))
+	start(3, "--rebuild-store")
+	testcluster.Eventually(t, "node 3 leads", func() bool {
+		code, _, _ := c.admin("transfer", "--to", "3")
+		return code == exitOK
+	})
+	c.kill(1)
+	kvAt(c, 3, "get k", exitOK, "missed")
+	kvAt(c, 3, "put k after", exitOK, "")
+}
+
 // shownCgroup is a directory that a node takes for its cgroup. It enforces nothing.
 type shownCgroup struct {
 	t   *testing.T

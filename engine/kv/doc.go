@@ -29,7 +29,7 @@
 //	compact                                                        more u8
 //	quota          uvarint bytes
 //	ceiling        uvarint bytes
-//	purge receipts uvarint part, seconds since 1970                more u8
+//	purge receipts uvarint part, seconds since 1970                most were old u8
 //	tick           uvarint time, step, [slack]                     more u8 | [uvarint longest next step]
 //
 // The last five have an empty key, and other times are in milliseconds. In place of a version, the result of a prefix deletion

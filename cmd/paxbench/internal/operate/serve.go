@@ -131,7 +131,7 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 		{Name: "procs", Value: &c.procs, Range: setting.Between(0, machine.ProcsMax, "0 lets the Go runtime choose"),
 			Usage: "GOMAXPROCS of this node; 0 means the GOMAXPROCS environment variable, or else all cores"},
 		{Name: "shortage-warn-only", Value: &c.WarnOnly,
-			Usage: "warn if this node is short of memory or disk space, but refuse and slow no writes; it may then run out"},
+			Usage: "warn if this node is short of memory or disk space, but tell the cluster that it has room; it may run out"},
 	}), setting.In("Starting and recovery", setting.Table{
 		{Name: "start", Value: &c.start, Choices: []string{startAuto, startAlone},
 			Usage: "detect a first start, instead of using --bootstrap; auto bootstraps an empty directory if all " +
