@@ -28,4 +28,6 @@ func (l *Loop) mayStamp(s apply.Stamp) bool {
 }
 
 // Drained reports whether all proposals have been applied, after Applier.BeginClose has ended them.
-func (l *Loop) Drained() bool { return l.shared.drained.Load() && l.applier.Applied() >= l.Status().Chosen }
+func (l *Loop) Drained() bool {
+	return l.shared.drained.Load() && l.applier.Applied() >= l.Status().Chosen
+}
