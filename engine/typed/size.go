@@ -2,8 +2,9 @@ package typed
 
 import (
 	"log/slog"
-	"slices"
 	"sync/atomic"
+
+	"github.com/paxbench/paxbench/engine/internal/codec"
 )
 
 // These are the sizes of the largest encoded state that the package suits. docs/embed/typed.md has the measurement.
@@ -27,7 +28,7 @@ func newSizeWatch(clones bool) *sizeWatch {
 }
 
 // grow makes room in dst for the next encoding.
-func (s *sizeWatch) grow(dst []byte) []byte { return slices.Grow(dst, int(s.last.Load()*9/8)) }
+func (s *sizeWatch) grow(dst []byte) []byte { return codec.Grow(dst, int(s.last.Load()*9/8)) }
 
 // note warns when the state outgrows the recommended size, and whenever it has doubled since.
 func (s *sizeWatch) note(size int, log *slog.Logger) {

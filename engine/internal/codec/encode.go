@@ -90,6 +90,9 @@ func (e *encoder) nonzero(dst []byte, c *Codec, v reflect.Value) []byte {
 	if e.targets != nil && v.Kind() == reflect.Slice {
 		e.targets.addSlice(v, e.path)
 	}
+	if len(dst) > 1<<20 {
+		dst = Grow(dst, 64<<10) // so that append need not
+	}
 	e.depth++
 	dst = append(dst, c.tag)
 	switch c.tag {

@@ -45,7 +45,7 @@ func (t *targets) number(x target) int {
 		return n
 	}
 	n := len(t.list)
-	t.list = append(t.list, x)
+	t.list = append(Grow(t.list, 1), x)
 	if size := at.t.Size(); size > 0 { // values without a size share addresses at the compiler's choice
 		t.numbers[at] = n
 		t.addRegion(region{at.at, at.at + size, x.path, n > 0})
@@ -61,7 +61,7 @@ func (t *targets) addSlice(v reflect.Value, path string) {
 
 func (t *targets) addRegion(r region) {
 	if !t.unchecked {
-		t.regions = append(t.regions, r)
+		t.regions = append(Grow(t.regions, 1), r)
 	}
 }
 
