@@ -79,7 +79,7 @@ type Cluster interface {
 	Recovering(bool)
 	// Outdated saves a peer's proof that the log lacks records.
 	Outdated(why string)
-	// NeedsPeers reports whether only peers can end the recovery, and no operator.
+	// NeedsPeers reports whether a start with AcceptTornTail would leave the node recovering.
 	NeedsPeers() bool
 	// AnyRecovering reports whether any group of this node is recovering lost votes. An unfinished write does not count.
 	AnyRecovering() bool

@@ -180,7 +180,7 @@ func (l *Loop) Deadline() int64 {
 // Iterate runs one loop iteration: it handles all queued events and dispatches the core's output. The caller must then
 // call Flush. If tick is set, the iteration includes a tick, unless the group is quiescent.
 func (l *Loop) Iterate(tick bool) {
-	l.out.begin(l.shared.lossReports.Load())
+	l.out.begin(l.lossReports)
 	wokenAt := l.shared.wokenAt.Swap(0)
 	l.takeEvents()
 	l.now, l.lossReportsAtStart = l.host.Now(), l.lossReports
@@ -436,7 +436,7 @@ func (l *Loop) trimLog(s wire.Slot) {
 
 // Shutdown fails all pending requests and releases all buffers held by the loop.
 func (l *Loop) Shutdown() {
-	l.out.begin(l.shared.lossReports.Load())
+	l.out.begin(l.lossReports)
 	saving := false
 	for _, e := range slices.Concat(l.events[l.handled:], l.mailbox.Close()) {
 		switch e.kind {

@@ -265,17 +265,20 @@ func TestPauseIsNotMadeUp(t *testing.T) {
 	}
 }
 
-// TestLostVotesCancelTheOutbox checks that a frame that was built before the node learned of lost votes is never sent.
+// TestLostVotesCancelTheOutbox checks that a frame that was built before the core learned of lost votes is never sent. That
+// includes the iteration that handles the report, because it first answers the frames that were queued earlier.
 func TestLostVotesCancelTheOutbox(t *testing.T) {
 	f := newFixture(t, 0)
-	for want := range 2 {
+	for i, want := range []int{0, 0, 1} {
 		f.Iterate(false)
 		f.out.send(2, wire.Get(0))
-		if f.sent = 0; want == 0 {
-			f.shared.lossReports.Inc()
+		if i == 0 {
+			f.VotesLost("a peer knows a later start")
 		}
-		if f.Flush(); f.sent != want {
-			t.Errorf("%d frames sent, want %d", f.sent, want)
+		f.sent = 0
+		f.Flush()
+		if f.sent != want {
+			t.Errorf("iteration %d: %d frames sent, want %d", i, f.sent, want)
 		}
 	}
 }

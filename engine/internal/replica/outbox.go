@@ -10,7 +10,7 @@ import (
 type outbox struct {
 	frames      []commit.Message
 	work        []*commit.Work
-	lossReports uint64 // the value of shared.lossReports before the first frame was built
+	lossReports uint64 // the reports of lost votes that the core had handled before the first frame was built
 }
 
 // begin is called before the core produces frames.
