@@ -171,6 +171,10 @@ func (l *leader) readSlot() wire.Slot {
 	if l.c.Learn != LearnOne {
 		s = max(s, l.next-1) // other learners may know of chosen slots before we do
 	}
+	if l.change.on && l.change.join >= 0 {
+		// An invitation relies on a read to show that a node is no voter, and its addition may be chosen before we know.
+		s = max(s, l.change.slot)
+	}
 	return s
 }
 
