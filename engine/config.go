@@ -441,6 +441,7 @@ func (c *Config) paxos(g wire.GroupID) paxos.Config {
 	pc.HeartbeatTicks, pc.ElectionTicks = c.HeartbeatTicks, c.ElectionTicks
 	pc.SilenceTicks, pc.StallTicks = c.minElectionTicks, c.stallTicks
 	pc.LeaseDrift, pc.Seed = int64(c.LeaseDrift), c.Seed^uint64(g)*0x9e3779b97f4a7c15
+	pc.RelaxedSync = c.Fsync.Mode != wal.Always
 	return pc
 }
 

@@ -248,6 +248,9 @@ type Config struct {
 	// and applies only to ModeMulti.
 	Prefer wire.NodeID
 
+	// RelaxedSync means that a reboot can lose records that the caller has reported as durable.
+	RelaxedSync bool
+
 	Fresh bool   // the replica has never run, so it cannot have lost any votes
 	Seed  uint64 // seeds election jitter
 	Nonce uint64 // seeds identifiers, together with Seed; at least one of the two must differ on each start

@@ -52,6 +52,7 @@ type follower struct {
 	leased         int64     // time until which the leader may rely on the node's lease grant
 	learned        wire.Slot // the node's last reported durable chosen prefix; see also leader.holds
 	witnessed      wire.Slot // the last of our votes that the node was told of; see tellOwnVote
+	nextWitness    uint64    // the first tick at which it may be told again
 	lacksSince     uint64    // tick at which the first slot that the node lacks was chosen; see AppendLags
 	needsHeartbeat bool      // the node may not know the leader, so it needs a heartbeat
 }

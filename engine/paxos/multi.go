@@ -83,19 +83,24 @@ func (r multi) onAccept(m *wire.Message, from int) {
 	}
 }
 
-// onAccepted counts a peer's votes. Slots may reach their quorum in any order.
-func (r multi) onAccepted(m *wire.Message, from int) {
+// witness remembers a peer's votes for its next startup check, and reports whether they are valid.
+func (r multi) witness(m *wire.Message, from int) bool {
 	if !r.incarnations.isCurrent(m, from) || r.members.onlyReads(from) {
 		// Ignore votes that the sender cast before it lost data and recovered. Also ignore votes from a read replica,
 		// which may send them before it learns that it is not a voter.
-		return
+		return false
 	}
 	p := &r.peers[from]
-	p.noteVotes(m) // even if the vote is not counted below
+	p.noteVotes(m)
 	if !plant.Is(plant.VoteNoPromise) {
 		p.promised = max(p.promised, m.Ballot)
 	}
-	if !r.countsAt(m.Ballot) {
+	return true
+}
+
+// onAccepted counts a peer's votes. Slots may reach their quorum in any order.
+func (r multi) onAccepted(m *wire.Message, from int) {
+	if !r.witness(m, from) || !r.countsAt(m.Ballot) {
 		return
 	}
 	if r.proposer.leading != nil && m.Ballot == r.election.ballot {
@@ -114,7 +119,7 @@ func (r multi) onAccepted(m *wire.Message, from int) {
 }
 
 func (r multi) recorded(o ownRecord) {
-	if l := r.proposer.leading; l != nil && o.ballot == r.election.ballot {
+	if l := r.proposer.leading; l != nil && o.ballot == r.election.ballot && !r.c.RelaxedSync {
 		l.voted = max(l.voted, o.slot)
 	}
 	if r.countsAt(o.ballot) {
@@ -196,6 +201,9 @@ func (r multi) suspend() {}
 func (r multi) listen(m *wire.Message) {
 	if m.Kind == wire.KindAccept || m.Kind == wire.KindHeartbeat {
 		r.hearLeader(m)
+	}
+	if m.Kind == wire.KindAccepted && m.Ballot.Node() == m.From { // see tellOwnVote
+		r.witness(m, r.index(m.From))
 	}
 	// A HeartbeatAck would confirm reads and grant a lease. This reply only shows that the leader has the right address.
 	if m.Kind == wire.KindHeartbeat && r.level >= RecoveryLevel && !r.mayRollBack && !r.members.fixed {

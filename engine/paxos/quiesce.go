@@ -65,6 +65,9 @@ func (l *leader) canQuiesce(up []wire.NodeID) bool {
 			l.now-f.seen >= uint64(l.replyTicks(aloneBeats)) {
 			return false
 		}
+		if l.owesOwnVote(i) {
+			return false
+		}
 		here = here.with(i)
 	}
 	return l.members.canChoose(here)

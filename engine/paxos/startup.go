@@ -39,7 +39,8 @@ import (
 //   - a promise or vote from X at a ballot above the copy's promise (ModeMulti only).
 //
 // In ModeMulti, a leader sends its own latest vote with its heartbeats (tellOwnVote). Its Accepts are no evidence,
-// because they do not wait for its disk, so an ordinary crash can lose them too.
+// because they do not wait for its disk, so an ordinary crash can lose them too. For the same reason it sends no vote
+// with Config.RelaxedSync: after an ordinary reboot, it would wait for all voters.
 //
 // Y cannot report a message from X that is still in flight when Y replies. That does not happen over connections that
 // close with the process. A leader's later heartbeat can still reveal the rollback (see checkVote), but X may have
@@ -83,17 +84,25 @@ func (rc *recovery) startupTick() {
 }
 
 // tellOwnVote acknowledges the leader's latest durable vote to peer i, which can then reveal a rollback of the leader's
-// log. A peer that needs a heartbeat may have restarted, so it is told again.
+// log. A peer that needs a heartbeat may have restarted, so it is told again. Every round of reads is a heartbeat too, so
+// a peer is told at most once in a tick.
 func (l *leader) tellOwnVote(i int) {
 	f := &l.followers[i]
-	known := f.witnessed == l.voted && !f.needsHeartbeat
-	if known || l.voted == 0 || !l.asks(i) {
+	if !l.owesOwnVote(i) || l.now < f.nextWitness {
 		return
 	}
 	f.witnessed = l.voted
+	f.nextWitness = l.now + 1
 	l.send(l.nodes[i], &wire.Message{
 		Kind: wire.KindAccepted, Ballot: l.election.ballot, Slot: l.voted, Count: 1, Incarnations: l.incarnations.stamp,
 	}, 0)
+}
+
+// owesOwnVote reports whether peer i has yet to be told of the leader's latest durable vote.
+func (l *leader) owesOwnVote(i int) bool {
+	f := &l.followers[i]
+	known := f.witnessed == l.voted && !f.needsHeartbeat
+	return !known && l.voted != 0 && l.asks(i)
 }
 
 // sendSeen answers a restarted peer that is checking whether its data was rolled back. The reply holds the highest

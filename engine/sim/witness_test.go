@@ -5,15 +5,18 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/wal"
 )
 
 // calmWorld runs three unattended nodes for a second without faults.
-func calmWorld(t *testing.T) *world {
+func calmWorld(t *testing.T) *world { return calmWorldWith(t, always) }
+
+func calmWorldWith(t *testing.T, fsync wal.Policy) *world {
 	w := newWorld(Options{Seed: 1, Nodes: 3, Knobs: func(k *Knobs) {
 		k.Mode, k.Learn, k.Quorums = paxos.ModeMulti, paxos.LearnOne, paxos.Quorums{}
 		k.Standing, k.unattended = true, true
 		k.Changes = false
-		k.Fsync = always
+		k.Fsync = fsync
 	}})
 	t.Cleanup(w.close)
 	w.net.calm = true
@@ -60,6 +63,20 @@ func TestRevertedLeaderHasWitnesses(t *testing.T) {
 	}
 	if !w.runUntil(w.now+int64(5*time.Second), func() bool { return w.counts["damaged logs healed"] > 0 }) {
 		t.Error("the leader has not recovered its votes")
+	}
+}
+
+// TestUnsyncedVotesHaveNoWitnesses checks that a leader with relaxed fsync names no votes. A reboot may lose them, and a
+// witness would then make it wait for every member that is down.
+func TestUnsyncedVotesHaveNoWitnesses(t *testing.T) {
+	w := calmWorldWith(t, wal.Policy{Mode: wal.Never})
+	p := w.leaderOf(w.oracles[0])
+	p.earlier = append(p.earlier, p.snapshotVolume())
+	w.runUntil(w.now+int64(time.Second), nil)
+	for _, q := range w.procs {
+		if slot := q.reps[0].votesSeen[p.id]; slot != 0 {
+			t.Errorf("node %d has seen the leader's vote in slot %d", q.id, slot)
+		}
 	}
 }
 
