@@ -117,7 +117,6 @@ func (r *replica) remedy() remedy.Remedy {
 	c := st.Case(r.situation(own.HealQuorum))
 	c.FixedMembers = p.w.k.fixesMembers()
 	c.NeedsPeers = hidden.In(p.d).NeedsPeers()
-	c.Removed = p.lossState.lostData && p.hasVoted() && p.groupsAsVoter() == 0 // by this operator
 	c.PartlyAdded = p.groupsAsVoter() > 0 && p.groupsAsVoter() < len(p.w.oracles)
 	return remedy.For(c)
 }
@@ -179,7 +178,7 @@ func (p *proc) holds(c remedy.Condition) bool {
 	case remedy.MembersChanged:
 		return p.w.votersChanged
 	case remedy.NeverAdded:
-		return !p.mayVote() || p.w.nemesis.over && !p.hasVoted() // an addition with an unknown outcome is not listed
+		return !p.mayVote() || p.w.nemesis.over && p.groupsAsVoter() == 0 // an addition with an unknown outcome is not listed
 	case remedy.StillWaits:
 		return p.w.nemesis.over && !p.mayRecover() // which saves simulating the minute
 	}
@@ -216,6 +215,10 @@ func (p *proc) take(a remedy.Action, r remedy.Remedy) bool {
 			return false
 		}
 	case remedy.JoinAsNew, remedy.JoinAgain, remedy.StartEmpty:
+		if a == remedy.JoinAgain && p.hasVoted() && p.groupsAsVoter() == 0 {
+			p.giveUp(r) // it was removed, and a node with a new ID is another node
+			break
+		}
 		if p.mayVote() && (!w.k.Standing || w.upgrading()) {
 			return false // its damaged log has forgotten a promotion, and without the handshake it would vote as a new node
 		}

@@ -236,7 +236,7 @@ func (c Case) recovering() []Step {
 		return wait
 	case c.Removed, c.ReadReplica, !c.CanRecover() && c.replaceable():
 		return append(wait, when(StillWaits, c.lostVotes(StartEmpty))...) // it may yet learn of a higher level
-	case c.NeedsPeers:
+	case c.NeedsPeers: // AcceptTornTail would have no effect
 	case c.Verdict == doubt.Damaged && c.NeedsAll: // a move of the directory starts this recovery too
 		return append(wait, Step{PowerLoss, AcceptTornTail}, Step{CopyCurrent, AcceptTornTail}, Step{Otherwise, Refound})
 	case c.Verdict == doubt.Damaged:

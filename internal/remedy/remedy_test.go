@@ -139,3 +139,12 @@ func TestDamagedJoiner(t *testing.T) {
 		t.Errorf("a joining node is told: %v", r)
 	}
 }
+
+// TestUnlistedNodeMayNeedNewID checks the advice for a node that has lost its data, and so cannot know of its removal. Under
+// its old ID, it would wait to join for ever.
+func TestUnlistedNodeMayNeedNewID(t *testing.T) {
+	r := For(Case{Cause: Recovering, Verdict: doubt.Lost, Situation: Situation{Node: 4, Level: feature.Highest}})
+	if !r.Has(JoinAgain) || !strings.Contains(r.String(), "ID that was never used") {
+		t.Errorf("the advice is: %v", r)
+	}
+}

@@ -177,9 +177,11 @@ var specificTexts = map[Cause]map[Action]string{
 const startTornText = "start the node as it is: it recovers any lost votes from the other nodes before it votes again"
 
 var recoveringTexts = map[Action]string{
-	Wait:           "leave it running, and start the members that do not answer: it needs them to recover",
-	RemoveMarker:   "stop this node and remove the file home from its directory",
-	AcceptTornTail: "start once with --accept-torn-tail, and without --rejoin",
+	Wait:         "leave it running, and start the members that do not answer: it needs them to recover",
+	RemoveMarker: "stop this node and remove the file home from its directory",
+	AcceptTornTail: "start once with --accept-torn-tail, and without --rejoin (this has no effect if a member has " +
+		"seen a vote or a start that the directory lacks)", // builds up to v0.7.0 do not report Case.NeedsPeers
+	JoinAgain: actionTexts[JoinAgain] + ". If it was removed, it also needs an ID that was never used",
 }
 
 // Text returns the wording of action a in this case.

@@ -71,12 +71,14 @@ func (s *Status) downRemedy(m *Member) string {
 // recoveryRemedy returns advice for a node that recovers in any group, or "" if it does not.
 func (s *Status) recoveryRemedy(m *Member) string {
 	st := m.recovery()
+	var waiting []wire.NodeID
 	for _, peer := range s.Members {
 		switch p := peer.recovery(); {
 		case peer.Node == m.Node:
 		case p.Suspect && !p.TornTail:
 			st.DamagedPeers++
-		case p.Suspect && peer.waits() && s.allAnswer(): // a copy, which waits for this node in turn
+		case p.Suspect && peer.waits() && s.allAnswer(): // such as a copy, which waits for this node in turn
+			waiting = append(waiting, peer.Node)
 			st.DamagedPeers++
 		case m.awaitsVoter(peer.Node):
 			st.PendingPeers++
@@ -86,6 +88,9 @@ func (s *Status) recoveryRemedy(m *Member) string {
 	c.NeedsPeers = m.report != nil && m.report.NeedsPeers
 	c.PartlyAdded = s.partlyAdded(m.Node)
 	c.AllAnswer = s.allAnswer()
+	if r := s.remedy(c); len(waiting) > 0 && r.Has(remedy.Refound) {
+		return fmt.Sprintf("first follow the advice for node %d, whose answer may end this recovery\n%s", waiting[0], advice(r))
+	}
 	return advice(s.remedy(c))
 }
 

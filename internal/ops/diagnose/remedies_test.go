@@ -43,6 +43,12 @@ func TestOnlyStepsThatCanWork(t *testing.T) {
 			s.Members[1].Status.TornTail = true
 			s.Members[1].report.Waits = "2 other members must confirm it"
 		}, true},
+		{"first follow the advice for node 2", 1, func(s *Status) {
+			s.Members[1].Status.Suspect = "its last write is unfinished"
+			s.Members[1].Status.TornTail = true
+			s.Members[1].report.Waits = "the disk is full"
+		}, true},
+		{"this has no effect if", 2, func(s *Status) { s.Members[2].report.NeedsPeers = true }, false},
 		{"start the members", 1, func(s *Status) { s.Members[1].Answers = false }, true},
 		{"members remove 3", 1, func(s *Status) {
 			s.Members[0].report.Quorums = health.Quorums{{Voters: []wire.NodeID{1, 2, 3}}, {Voters: []wire.NodeID{1, 2}}}

@@ -133,8 +133,8 @@ func (a *app) restore(c *restoreConfig, name string) error {
 	}
 	c.printNextSteps(a, p)
 	if old.StateMachine != "null" && !old.OnDisk {
-		fmt.Fprintln(a.Stdout(), "A backup of v0.7.0 or older does not record --store: add --store disk if the "+
-			"old nodes used it, or the whole state is loaded into memory.")
+		fmt.Fprintln(a.Stdout(), "This command loads the whole state into memory. If the old nodes ran v0.7.0 or "+
+			"older with a store on disk, add --store disk: their backups do not record it.")
 	}
 	return nil
 }
