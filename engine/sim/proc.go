@@ -537,9 +537,14 @@ func (p *proc) event(g wire.GroupID, e paxos.Event) {
 	}
 }
 
+// storeFailed reports whether err is the transient error that was injected into a store, for which it is fatal (F15).
+func (p *proc) storeFailed(err error) bool {
+	return p.onDisk() && p.disk.held && errors.Is(err, errFiles)
+}
+
 // failed terminates a process whose node has reported a fatal error, as the real server does.
 func (p *proc) failed(err error) {
-	if p.onDisk() && p.disk.held && errors.Is(err, errFiles) {
+	if p.storeFailed(err) {
 		p.w.counts["nodes stopped by their store"]++
 	} else if p.lossState.lostData && errors.Is(err, loop.ErrReplay) {
 		p.w.counts["logs decayed during their replay"]++
@@ -619,8 +624,7 @@ func (p *proc) stop() {
 		return
 	}
 	p.disk.mem.Reboot()
-	commitFailed := p.onDisk() && p.disk.held // even a transient error is fatal for a store (F15)
-	if err != nil && !injected && !commitFailed {
+	if err != nil && !injected && !p.storeFailed(err) {
 		p.w.fail("S15", p.id, 0, "does not close: %v", err)
 	}
 }

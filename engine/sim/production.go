@@ -2,7 +2,6 @@ package sim
 
 import (
 	"math/rand/v2"
-	"strings"
 
 	"github.com/paxbench/paxbench/engine/paxos"
 )
@@ -49,13 +48,13 @@ var knownHalts = []struct {
 	}},
 }
 
-// knownHalt returns the row of knownHalts that explains v, or "". None explains a violation of safety, or one in production.
+// knownHalt returns the row of knownHalts that explains v, or "". A row explains only an endless recovery outside production.
 func (w *world) knownHalt(v *Violation) string {
 	p := w.proc(v.Node)
 	if p == nil || p.d == nil {
 		return ""
 	}
-	if !strings.HasPrefix(v.Property, "L") || w.k.isProduction() {
+	if v.Property != "L5" || w.k.isProduction() {
 		return ""
 	}
 	for _, known := range knownHalts {

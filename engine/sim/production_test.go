@@ -46,7 +46,7 @@ func TestKnownHaltExcusesOnlyProgress(t *testing.T) {
 	defer func() { knownHalts[0].applies = applies }()
 	knownHalts[0].applies = func(*proc) bool { return true }
 	for _, w.k.Mode = range []paxos.Mode{paxos.ModeBasic, paxos.ModeMulti} {
-		for _, property := range []string{"L5", "S1", "BUG"} {
+		for _, property := range []string{"L5", "L1", "S1", "BUG"} {
 			excused := w.knownHalt(&Violation{Property: property, Node: 1}) != ""
 			if excused != (property == "L5" && w.k.Mode == paxos.ModeBasic) {
 				t.Errorf("%s in mode %v: excused: %v", property, w.k.Mode, excused)

@@ -58,7 +58,7 @@ func newInterner(c *Scope, r Reductions, only []string) *interner {
 }
 
 // message returns the ID of frame f, sent between the nodes with indexes from and to. It returns false if the message
-// cannot affect its receiver.
+// cannot affect its receiver, as a leader's own vote cannot.
 //
 // With Reductions.Unread, message clears the fields that the receiver ignores, so that equivalent messages do not
 // multiply the states. These are the slot in a Reject, which only serves traces, and the chosen prefix, which is read
