@@ -240,6 +240,14 @@ func testDamagedSnapshot(t *testing.T) {
 	})
 	c.fill(c.Nodes[1], 6)
 	eventually(t, "trimming", func() bool { return c.Nodes[1].Group(1).Status().Trimmed > 0 })
+	for range 2 { // on a slow disk, the snapshots so far may be further apart than the retained log
+		g := c.Nodes[1].Group(1)
+		_, wrote := g.Propose(t.Context(), []byte("any command"))
+		_, saved := g.Snapshot(t.Context())
+		if err := errors.Join(wrote, saved); err != nil {
+			t.Fatal(err)
+		}
+	}
 	before := c.Nodes[1].Group(1).Status()
 	c.Stop(1)
 	dir := filepath.Join(c.Dir, "1", "snap")
