@@ -232,7 +232,7 @@ func (n *Node) abandon() {
 	for _, g := range n.groups {
 		g.applier.Release()
 	}
-	n.closeTyped(false)
+	_ = n.closeTyped(false)
 }
 
 // listenFirst is how long a node delays serving if it may have started a second cluster by accident. That gives the real
@@ -434,7 +434,7 @@ func (n *Node) supervise() {
 	}
 	n.links.Close()
 	if abandoned == nil {
-		n.closeTyped(n.Err() == nil) // only now, because the peers must not wait for this node meanwhile
+		errs = append(errs, n.closeTyped(n.Err() == nil)) // only now, because the peers must not wait for this node meanwhile
 	}
 	n.admission.Close()
 	if err := n.wal.Close(); err != nil && n.Err() == nil {
@@ -521,7 +521,7 @@ func (n *Node) Wait() error {
 // A leader first transfers its leadership, if a peer can take over. That takes a few round trips, and at most a second.
 //
 // Close takes a snapshot of a state machine from package typed, so that the next build need not execute this one's
-// commands. It takes none while the build's version is pending, and only logs a failure.
+// commands. It takes none while the build's version is pending.
 //
 // Close waits up to 5 seconds for running state machine methods and callbacks. If one of them is still running after
 // that, Close returns ErrAbandoned. It waits without a limit for the disk, which includes the last Commit and the Close

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 
@@ -33,16 +34,18 @@ func (n *Node) drainTyped() {
 
 // closeTyped closes the typed state machines, and saves them if save is set. It must run before the log is closed, which
 // unlocks the directory.
-func (n *Node) closeTyped(save bool) {
+func (n *Node) closeTyped(save bool) error {
+	errs := make([]error, len(n.groups))
 	typed := slices.DeleteFunc(slices.Clone(n.groups), func(g *Group) bool { return g.applier.Schema() == nil })
 	for groups := range slices.Chunk(typed, apply.SnapshotsAtOnce) {
 		var wait sync.WaitGroup
 		for _, g := range groups {
 			// If this build has replayed the log wrongly, the previous one must get to replay it again.
-			wait.Go(func() { g.applier.CloseTyped(save && !n.admission.AlwaysDiffered(g.id)) })
+			wait.Go(func() { errs[g.id-1] = g.applier.CloseTyped(save && !n.admission.AlwaysDiffered(g.id)) })
 		}
 		wait.Wait()
 	}
+	return cmp.Or(errs...)
 }
 
 // noteLeftovers tells the appliers which slots drainTyped had to leave in flight when the node last stopped.

@@ -3,7 +3,10 @@ package typed
 import (
 	"bytes"
 	"maps"
+	"net/url"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -100,6 +103,36 @@ func TestCloseAfterWrongReplay(t *testing.T) {
 		check(t, c.restartAll(countingBank))
 		c.awaitVersion(1)
 	}, 3)
+}
+
+// If no peer has noticed a wrong replay, deleting the snapshot that Close has taken must undo it.
+func TestUndoWrongReplay(t *testing.T) {
+	withOldData(t, func(t *testing.T, c *cluster) {
+		c.crashAll()
+		check(t, c.restartAll(bank(0, 0, nil, func(*account, Env, int) int { return 0 })))
+		c.add(1, 0)
+		c.Close()
+		for id := range c.Members {
+			files, err := filepath.Glob(filepath.Join(c.dirOf(id), "snap", "snap-*"))
+			check(t, err)
+			check(t, os.Remove(slices.Max(files)))
+		}
+		check(t, c.restartAll(plainBank))
+		c.add(0, 6)
+	}, 1, 3)
+}
+
+// Close must not report success if the next start has to replay the log.
+func TestCloseReportsFailedSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newClusterOf(t, 1, false, bank(0, 0, nil, func(s *url.URL, _ Env, _ int) int {
+			s.Host = "a " // which would not load
+			return 0
+		}))
+		c.add(0, 0)
+		expectError(t, c.Nodes[1].Close(), "the state was not saved")
+		delete(c.Nodes, 1)
+	})
 }
 
 // The other nodes must serve while a leader writes its last snapshot.

@@ -43,7 +43,8 @@ type buildCheck struct {
 
 // canary is a group's state of that check.
 type canary struct {
-	first    comparison // before the node is ready
+	current  atomic.Bool // a read barrier has passed
+	first    comparison  // before the node is ready
 	passed   bool
 	refused  bool
 	commands uint64 // that the replica had executed when the node accepted the build
@@ -96,12 +97,28 @@ func (a *Controller) checkBuild() (done bool) {
 	if a.build.digest == "" {
 		return true
 	}
-	a.build.begun = a.build.begun || a.host.Ready() == nil
+	a.build.begun = a.build.begun || a.caughtUp()
 	if a.build.pending.Load() && a.build.begun && a.groupsAccept() {
 		a.build.pending.Store(false)
 	}
 	a.prepareRise()
 	return !a.build.pending.Load()
+}
+
+// caughtUp reports whether an edited build has executed every acknowledged command. A node can be ready without them,
+// while a new leader still proposes the last ones again.
+func (a *Controller) caughtUp() bool {
+	if a.host.Ready() != nil {
+		return false
+	}
+	all := true
+	for _, g := range a.groups {
+		if g.Build().Edited() && !g.canary.current.Load() {
+			g.ReadBarrier(func() { g.canary.current.Store(true) })
+			all = false
+		}
+	}
+	return all
 }
 
 // groupsAccept takes a step in each group's check, and reports whether all have passed.

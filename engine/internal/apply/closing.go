@@ -1,6 +1,10 @@
 package apply
 
-import "github.com/paxbench/paxbench/engine/internal/upkeep"
+import (
+	"fmt"
+
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
+)
 
 // A typed state is saved when its node closes, so that the next build does not execute this build's commands.
 
@@ -22,16 +26,16 @@ func (a *Applier) Closing() bool { return a.typed != nil && a.typed.closing.Load
 
 // CloseTyped releases a typed state, if there is one. If save is set, it first takes a snapshot. The applier and the
 // snapshot writer must have stopped.
-func (a *Applier) CloseTyped(save bool) {
+func (a *Applier) CloseTyped(save bool) error {
 	if a.typed == nil {
-		return
+		return nil
 	}
 	defer a.sessions.Release()
 	if !save || a.dead || !a.SavesAtClose() {
-		return
+		return nil
 	}
 	if a.sessions.Commands == 0 || a.applied <= a.snapshots.Newest() {
-		return
+		return nil
 	}
 	view, err := a.view()
 	if err == nil {
@@ -39,7 +43,8 @@ func (a *Applier) CloseTyped(save bool) {
 		err = a.snapshots.WriteLast(a.position(), a.freeze(view))
 	}
 	if err != nil {
-		a.log.Error("the state was not saved, so the next start replays the log: start the same build, and take a snapshot "+
-			"before you deploy another", "err", err)
+		return fmt.Errorf("engine: the state was not saved, so the next start replays the log: start the same build, and take a snapshot "+
+			"before you deploy another: %w", err)
 	}
+	return nil
 }

@@ -5,6 +5,7 @@ import (
 
 	"go.uber.org/atomic"
 
+	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -16,9 +17,11 @@ import (
 // drops is an applier's state for that rule.
 type drops struct {
 	first   atomic.Pointer[drop] // nil if nothing was dropped
-	matched atomic.Uint64        // the last slot at which a peer had the same hash
+	matched aligned.Uint64       // the last slot at which a peer had the same hash
 	exempt  atomic.Bool          // the last batch with commands had the pendingMark, or the state is a backup's
 	marked  wire.Slot            // the last slot that had it
+
+	strictFrom aligned.Uint64 // the slot at which exempt last ended
 
 	leftInFlight wire.Slot   // see LeftInFlight
 	leftover     atomic.Bool // the last batch with commands was in such a slot
@@ -26,6 +29,9 @@ type drops struct {
 
 // executed follows each batch with commands.
 func (d *drops) executed(slot wire.Slot) {
+	if d.exempt.Load() {
+		d.strictFrom.Store(uint64(slot))
+	}
 	d.exempt.Store(slot == d.marked)
 	d.leftover.Store(slot <= d.leftInFlight)
 }
@@ -73,8 +79,12 @@ func (a *Applier) Dropped() upkeep.Drop {
 
 // Matched notes that a peer had the same state at a slot. Calls must not overlap.
 func (a *Applier) Matched(slot wire.Slot) {
-	if a.typed != nil && uint64(slot) > a.typed.drops.matched.Load() {
-		a.typed.drops.matched.Store(uint64(slot))
+	if a.typed == nil {
+		return
+	}
+	// Exempt replicas send their hashes although nothing has confirmed them.
+	if d := &a.typed.drops; !d.exempt.Load() && uint64(slot) >= d.strictFrom.Load() {
+		d.matched.Store(max(d.matched.Load(), uint64(slot)))
 	}
 }
 

@@ -162,6 +162,7 @@ const statusTimeout = time.Second
 // Samples passes fn the hashes with which 'status' compares the replicas, and starts recording later ones. Call it only from
 // a ReadState callback that has received a state.
 func (a *Applier) Samples(fn func([]health.Sample)) {
+	a.noteDrop(true)
 	if a.hasSchema() && !a.typed.Outgrown() {
 		a.stateSamples(true, fn)
 	} else {
