@@ -131,6 +131,7 @@ func (m *machine[S]) usedFields() map[codec.FieldID]bool {
 // A trial migrates at least two copies. Two loops over a small map often have the same order, so a quick trial takes more.
 const (
 	trialCopiesMax = 64
+	trialBytes     = 1 << 20 // in the virtual time of a test, every trial is quick
 	quickTrial     = 20 * time.Millisecond
 )
 
@@ -151,7 +152,7 @@ func (m *machine[S]) TryMigration(from, to int) error {
 	if err := first.reload(); err != nil || len(m.app.migrationsBetween(from, to)) == 0 {
 		return err
 	}
-	for range trialCopiesMax - 1 {
+	for range min(trialCopiesMax-1, 1+trialBytes/len(saved)) {
 		_, got, err := m.migrateCopy(saved, from, to)
 		if err != nil {
 			return err
