@@ -279,6 +279,9 @@ func TestHarmlessDiskChangesNoVerdict(t *testing.T) {
 				Client: 1, Period: 150 * ms, Bytes: 10,
 				Faults: []handoverFault{{kind, 1}}, SlowDisk: 120 * ms, Extra: 300 * ms, Lasts: 6 * time.Second,
 			}
+			if kind == "delay" { // a longer jump can pass for a failure, and an election then precedes the handover
+				s.Extra = 60 * ms
+			}
 			if o := s.run(t, false); o.Handovers != want || o.After > o.Before+5*ms {
 				t.Errorf("%+v, want %d handovers and no slower writes", o, want)
 			}
