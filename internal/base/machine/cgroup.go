@@ -15,12 +15,15 @@ type cgroup struct {
 
 // cgroups returns this process's cgroups that may have the controller, each followed by its visible ancestors. It
 // resolves all paths under root.
-func cgroups(root, controller string) (all []cgroup) {
+func cgroups(root, controller string) []cgroup { return cgroupsOf(root, "self", controller) }
+
+// cgroupsOf is like cgroups, for the process with the given directory in /proc.
+func cgroupsOf(root, process, controller string) (all []cgroup) {
 	mounts, err := os.ReadFile(filepath.Join(root, "proc/self/mountinfo"))
 	if err != nil {
 		return nil
 	}
-	groups, err := os.ReadFile(filepath.Join(root, "proc/self/cgroup"))
+	groups, err := os.ReadFile(filepath.Join(root, "proc", process, "cgroup"))
 	if err != nil {
 		return nil
 	}
@@ -57,5 +60,7 @@ func (g cgroup) line(file string) string { return ReadLine(filepath.Join(g.dir, 
 
 // stat returns a value from a file that has a name and a number on each line.
 func (g cgroup) stat(file, name string) (value int64, ok bool) {
-	return readFigures(filepath.Join(g.dir, file)).get(name)
+	return g.figures(file).get(name)
 }
+
+func (g cgroup) figures(file string) figures { return readFigures(filepath.Join(g.dir, file)) }

@@ -2,7 +2,6 @@ package machine
 
 import (
 	"os"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -19,33 +18,14 @@ func ReadQuota() Quota { return quotaUnder("/") }
 
 // quotaUnder is like ReadQuota but resolves all paths under root.
 func quotaUnder(root string) (q Quota) {
-	for _, g := range cgroups(root, "cpu") {
-		var limit, period string
-		if g.v2 {
-			limit, period, _ = strings.Cut(g.line("cpu.max"), " ") // for example "max 100000"
-		} else {
-			limit = g.line("cpu.cfs_quota_us") // -1 if there is no limit
-			period = g.line("cpu.cfs_period_us")
-		}
-		allowed, err1 := strconv.ParseFloat(limit, 64)
-		every, err2 := strconv.ParseFloat(period, 64)
-		if err1 == nil && err2 == nil && allowed > 0 && every > 0 {
-			if cores := allowed / every; q.Cores == 0 || cores < q.Cores {
-				q.Cores = cores
-			}
-			q.Throttled += g.throttled()
-		}
+	groups := cgroups(root, "cpu")
+	if l, ok := tightest(groups); ok {
+		q.Cores = l.group.cores()
+	}
+	for _, g := range groups {
+		q.Throttled += CPULimiter{g}.Read().Throttled
 	}
 	return q
-}
-
-// throttled returns how long the cgroup was throttled. The file has microseconds in v2 and nanoseconds in v1.
-func (g cgroup) throttled() time.Duration {
-	if micros, ok := g.stat("cpu.stat", "throttled_usec"); ok {
-		return time.Duration(micros) * time.Microsecond
-	}
-	nanos, _ := g.stat("cpu.stat", "throttled_time")
-	return time.Duration(nanos)
 }
 
 // ReadLine returns the first line of a file, or "" if it cannot be read.
