@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"math"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"runtime"
 	"time"
@@ -68,6 +69,9 @@ type Config struct {
 	// SyncTime, if set, is added to each sync of a node, as on a slower disk. That needs seccomp. Without it, only this
 	// engine can be measured, and SyncTime is the least time that a sync of its log or snapshot takes.
 	SyncTime time.Duration
+	// CPULimit, if set, limits each node to this many cores, as a container's limit does. It needs a Process cluster, and
+	// the permission to create cgroups.
+	CPULimit float64
 
 	// System is the system under test: "" or Own for this engine, and otherwise the name of another system or the path
 	// of its adapter (see package system). SystemOptions are that system's options; Engine does not apply to it.
@@ -231,12 +235,16 @@ func (c *Config) groups() int {
 }
 
 // nodeProcs returns the GOMAXPROCS of each node, or 0 if the nodes are not child processes. Nodes inherit this
-// process's environment, so by default they have the same value.
+// process's environment, so by default they have the same value. The Go runtime lowers it under a CPU limit.
 func (c *Config) nodeProcs() int {
 	if c.Cluster != Process {
 		return 0
 	}
-	return cmp.Or(c.Procs, runtime.GOMAXPROCS(0))
+	procs := runtime.GOMAXPROCS(0)
+	if c.CPULimit > 0 && os.Getenv("GOMAXPROCS") == "" {
+		procs = min(procs, max(int(math.Ceil(c.CPULimit)), 2))
+	}
+	return cmp.Or(c.Procs, procs)
 }
 
 // byLease reports whether the load has reads that are served under the leader's lease.

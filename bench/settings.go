@@ -151,6 +151,10 @@ func (c *Config) settings() setting.Table {
 			Range:      setting.Between(0, 10*time.Second, "1ms to 5ms is typical of a cloud disk"),
 			NoLockstep: true, Needs: setting.StartedCluster,
 			Usage: "time added to each sync of a node, as on a slower disk; 0s for this disk's own"},
+		{Name: "cpu-limit", Value: setting.Parsed(&c.CPULimit, units.ParseCores), Default: 0, Kind: "cores",
+			Suggest: []string{"0.25", "0.5", "1"}, Record: "extra.cpu_limit",
+			NoLockstep: true, NoSlices: true, Needs: setting.StartedCluster,
+			Usage: "CPU limit of each node, as in 0.25 or 250m; 0 for none. It needs the permission to create cgroups"},
 	}), engine, setting.In(setting.Cluster, setting.Table{
 		{Name: "node-binary", Value: &c.NodeBinary, Kind: setting.File, UserOnly: true,
 			Usage: "run the nodes with this program, which has its own state machine (see package bench/custom); " +

@@ -10,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/internal/fault"
 	"github.com/paxbench/paxbench/bench/load"
+	"github.com/paxbench/paxbench/internal/base/machine"
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -26,6 +27,11 @@ func (c *Config) Validate() error {
 		wire.NodesMax)
 	bad(c.Procs < 0 || c.Procs > cluster.ProcsMax, "--procs %d: there can be 1 to %d, or 0 for the runtime's choice",
 		c.Procs, cluster.ProcsMax)
+	limitFits := c.CPULimit >= machine.CPULimitMin && c.CPULimit <= machine.ProcsMax
+	bad(c.CPULimit != 0 && !limitFits, "--cpu-limit %g: give %g to %d cores, or 0 for no limit", c.CPULimit,
+		machine.CPULimitMin, machine.ProcsMax)
+	bad(c.CPULimit != 0 && c.Cluster == InProc,
+		"--cpu-limit with --cluster inproc: the nodes share this process with the load; use --cluster process")
 	bad(c.Load.Duration <= 0 && c.Load.Ops == 0, "--duration %s: give how long to measure, or --ops", c.Load.Duration)
 	bad(c.Generators < 0 || c.Generators > GeneratorsMax || c.Generators > max(c.Load.Clients, 1),
 		"--generators %d: there can be 1 to %d, and no more than --clients", c.Generators, GeneratorsMax)

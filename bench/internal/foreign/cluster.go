@@ -225,7 +225,7 @@ func (n *node) Start(ctx context.Context) error {
 	run := n.starts + 1
 	d, err := host.StartDaemon(ctx, h, fmt.Sprintf("%s node %d", q.System, n.index+1), host.Command{
 		Path: command.Args[0], Args: command.Args, Env: command.Env, CleanEnv: command.CleanEnv,
-		Log: n.place.Log, LogOutput: true, Node: true,
+		Log: n.place.Log, LogOutput: true, Node: n.index + 1,
 	}, func(err error) { n.exited(run, err) })
 	if err != nil {
 		if program := command.Args[0]; !strings.Contains(program, "/") {

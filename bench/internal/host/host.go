@@ -52,8 +52,9 @@ type Command struct {
 	Log string
 	// LogOutput appends standard output to Log too. Process.Out must not be used then.
 	LogOutput bool
-	// Node marks a node of the system under test, to which Site.DelaySyncs applies.
-	Node bool
+	// Node is the number of the node's Place, from 1, or 0 if the process is not a node of the system under test.
+	// Site.DelaySyncs and Site.LimitCPU apply to nodes.
+	Node int
 
 	Scope  child.Scope // the default includes the process's own children
 	Spaces spaces      // the new namespaces of an agent

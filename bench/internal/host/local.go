@@ -21,17 +21,20 @@ import (
 
 // Local is this machine, used without an agent. Its ports are on the loopback interface.
 type Local struct {
-	dir   string
-	ip    netip.Addr // where ports are reserved
-	mu    sync.Mutex
-	ports []*Port
-	nodes []Process // the processes that have a log, including some that have exited
+	dir    string
+	ip     netip.Addr // where ports are reserved
+	mu     sync.Mutex
+	ports  []*Port
+	nodes  []Process         // the processes that have a log, including some that have exited
+	limits map[int]*cpuLimit // by node
 
 	disk atomic.Pointer[slowsync.Disk] // nil unless the nodes' syncs are intercepted
 }
 
 // NewLocal returns this machine as a host whose files go to dir. Close releases its ports.
-func NewLocal(dir string) *Local { return &Local{dir: dir, ip: loopback} }
+func NewLocal(dir string) *Local {
+	return &Local{dir: dir, ip: loopback, limits: map[int]*cpuLimit{}}
+}
 
 var loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 
@@ -73,7 +76,7 @@ func (l *Local) ReservePort(context.Context) (string, error) {
 	return port.Addr, nil
 }
 
-// Close releases the reserved ports, and stops intercepting syncs. It is safe to call more than once.
+// Close releases the reserved ports and the cgroups, and stops intercepting syncs. It is safe to call more than once.
 func (l *Local) Close() {
 	l.closeDisk()
 	l.mu.Lock()
@@ -81,14 +84,20 @@ func (l *Local) Close() {
 	for _, port := range l.ports {
 		port.Release()
 	}
+	for _, limit := range l.limits {
+		limit.guard.Fire()
+	}
 }
 
 func (l *Local) Start(_ context.Context, c Command) (Process, error) {
 	var prepare func() error
-	if disk := l.disk.Load(); disk != nil && c.Node {
+	if disk := l.disk.Load(); disk != nil && c.Node > 0 {
 		prepare = disk.Attach
 	}
-	p, err := startLocal(c, prepare)
+	l.mu.Lock()
+	limit := l.limits[c.Node]
+	l.mu.Unlock()
+	p, err := startLocal(c, limit, prepare)
 	if err == nil && c.Log != "" {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -105,7 +114,8 @@ func (l *Local) Nodes() []Process {
 	return slices.Clone(l.nodes)
 }
 
-func startLocal(c Command, prepare func() error) (Process, error) {
+// startLocal starts a process. limit and prepare may be nil.
+func startLocal(c Command, limit *cpuLimit, prepare func() error) (Process, error) {
 	cmd, environ := exec.Command(cmp.Or(c.Path, SelfBinary)), child.Env
 	if err := c.Spaces.apply(cmd); err != nil {
 		return nil, err
@@ -114,6 +124,9 @@ func startLocal(c Command, prepare func() error) (Process, error) {
 		environ = child.CleanEnv
 	}
 	cmd.Args, cmd.Dir, cmd.Env, cmd.Stderr = c.Args, c.Dir, append(environ(os.Environ()), c.Env...), os.Stderr
+	if limit != nil {
+		limit.apply(cmd)
+	}
 	if c.Log != "" {
 		log, err := os.OpenFile(c.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 		if err != nil {

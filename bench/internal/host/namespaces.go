@@ -82,7 +82,7 @@ func (s *Site) startAgent(ctx context.Context, r, parent *remote, in spaces) (er
 	c := Command{Path: r.binary, Args: []string{filepath.Base(identify(r.binary)), AgentCommand}, Spaces: in,
 		Scope: child.Single} // its guards must outlive it
 	if parent == nil {
-		r.carrier, err = startLocal(c, nil)
+		r.carrier, err = startLocal(c, nil, nil)
 	} else {
 		r.carrier, err = parent.Start(ctx, c)
 	}

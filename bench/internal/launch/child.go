@@ -57,7 +57,7 @@ func startChild(ctx context.Context, m *Member, nc nodeconfig.NodeConfig) (runne
 		environ = append(environ, fmt.Sprint("GOMEMLIMIT=", share))
 	}
 	p, err := StartProcess(ctx, m.place.Host, fmt.Sprintf("node %d", m.Node()),
-		host.Command{Path: binary, Args: args, Env: environ, Log: m.place.Log, Scope: scope, Node: true},
+		host.Command{Path: binary, Args: args, Env: environ, Log: m.place.Log, Scope: scope, Node: int(m.node)},
 		m.cluster.fail)
 	if err != nil {
 		return nil, err

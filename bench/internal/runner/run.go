@@ -42,7 +42,7 @@ type Session struct {
 	system     *result.System  // set by Audit
 	slices     int             // number of slices run so far
 	paused     atomic.Bool     // see Pause
-	refused    bool            // Checker.Check failed, so there is nothing to keep
+	refused    bool            // a check failed before any node started, so there is nothing to keep
 	unfinished string          // why the audit was cut short, if it was
 }
 
@@ -200,6 +200,12 @@ func (r *Session) prepare(ctx context.Context) (err error) {
 	}
 	if err := r.openSite(ctx); err != nil {
 		return err
+	}
+	if c.CPULimit > 0 {
+		if err := r.site.LimitCPU(ctx, c.CPULimit); err != nil {
+			r.refused = true
+			return fmt.Errorf("--cpu-limit: %w", err)
+		}
 	}
 	r.interceptSyncs(ctx)
 	if checker, ok := r.subject.(Checker); ok {

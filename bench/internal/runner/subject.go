@@ -61,6 +61,7 @@ type Config struct {
 	Faults     []fault.Fault
 	Network    proxy.Network // if it is shaped, Subject.Nodes must be a fault.Proxied with a mesh
 	SyncTime   time.Duration
+	CPULimit   float64
 
 	Hosts, LoadHosts, SSH []string
 	HostDir               string

@@ -78,6 +78,19 @@ func ExactBandwidth(n int64) string {
 	return ExactBytes(n)
 }
 
+// ParseCores parses a number of cores, such as 0.25, or of thousandths of a core, such as 250m.
+func ParseCores(s string) (float64, error) {
+	number, milli := strings.CutSuffix(strings.TrimSpace(s), "m")
+	v, err := strconv.ParseFloat(number, 64)
+	if err != nil || !(v >= 0) || math.IsInf(v, 0) {
+		return 0, errors.New("want a number of cores such as 0.25, 250m or 2")
+	}
+	if milli {
+		v /= 1000
+	}
+	return v, nil
+}
+
 // leadingZeros matches the leading zeros of a decimal number. It does not match the prefixes 0x, 0b and 0o.
 var leadingZeros = regexp.MustCompile(`^([+-]?)0(_?0)*_?([0-9])`)
 

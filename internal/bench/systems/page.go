@@ -238,6 +238,9 @@ func (r *Record) Method() []table.Line {
 	say := func(name, format string, args ...any) {
 		lines = append(lines, table.Line{Name: name, Text: fmt.Sprintf(format, args...)})
 	}
+	if cores := r.Config.Extra["cpu_limit"]; cores != "" {
+		say("CPU limit", "each node of every system ran with --cpu-limit %s", cores)
+	}
 	warmup := r.warmupWords()
 	if clients := "its own client and connection"; len(p.Outstanding) > 0 || p.Long > 0 {
 		if !p.OwnClients {

@@ -18,8 +18,8 @@ import (
 var systemsParts = []string{"latency", "long", "outage", "timeout", "filled"}
 
 // systemsShared lists the flags of run that systems accepts too. It chooses the rest of the load itself.
-const systemsShared = "nodes link-bandwidth link-rtt sync-time hosts load-hosts ssh host-dir keys value-size seed fsync " +
-	"data-dir keep-data allow-tmpfs"
+const systemsShared = "nodes link-bandwidth link-rtt sync-time cpu-limit hosts load-hosts ssh host-dir keys " +
+	"value-size seed fsync data-dir keep-data allow-tmpfs"
 
 // localFlags lists the flags that a record of systems leaves out, because they only matter on the user's machine.
 var localFlags = strings.Fields("ssh host-dir data-dir keep-data output plots format quiet verbose no-color config")
