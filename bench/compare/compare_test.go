@@ -323,7 +323,7 @@ func TestRecorded(t *testing.T) {
 	s.B[0].Validity.Add(reason.Other.New("for a test"))
 	r, err := Recorded(read, s.B, true, DefaultOptions())
 	notes := strings.Join(r.Notes, "\n")
-	if err != nil || r.RunsB != 7 || !strings.Contains(notes, `window "0" and "7"`) ||
+	if err != nil || r.RunsB != 7 || !strings.Contains(r.setup()[2].Text, "window 0 → 7") ||
 		!strings.Contains(notes, "--force") || !strings.Contains(notes, "for a test") {
 		t.Errorf("%v: %s", err, notes)
 	}
@@ -422,7 +422,7 @@ func TestBetterFirst(t *testing.T) {
 			t.Errorf("slower by %v: %v, no %q in\n%s", slow, err, want, &text)
 		}
 		if slow < 0 && !strings.Contains(text.String(),
-			"VERDICT   B is better, and nothing is worse:\n          throughput: B/A is") {
+			"VERDICT   B is better, and nothing is worse:\n          better in throughput") {
 			t.Errorf("got\n%s", &text)
 		}
 	}
@@ -435,7 +435,7 @@ func TestFormats(t *testing.T) {
 		r := Evaluate(drifting(5, n, 0), DefaultOptions())
 		r.LabelA, r.LabelB = "--window 8", "--window 16"
 		var text, markdown, encoded bytes.Buffer
-		if err := errors.Join(r.Page().Text(&text, false), r.Page().Markdown(&markdown),
+		if err := errors.Join(r.Details().Text(&text, false), r.Details().Markdown(&markdown),
 			table.JSON(&encoded, r)); err != nil {
 			t.Fatal(err)
 		}

@@ -22,7 +22,7 @@ build throttled 'throttled apply'
 one() { # arguments: binary name, expected exit code, more flags
 	local name=$1 want=$2 code=0 start=$SECONDS
 	shift 2
-	"$dir/base" compare --binary-a "$dir/base" --binary-b "$dir/$name" --data-dir "$dir/data" -q "${flags[@]}" "$@" \
+	"$dir/base" compare --binary-a "$dir/base" --binary-b "$dir/$name" --data-dir "$dir/data" -q -v "${flags[@]}" "$@" \
 		>"$dir/report" || code=$?
 	printf '%-9s exit %d, wanted %d  %4d s  load %s  %s\n' "$name" "$code" "$want" $((SECONDS - start)) \
 		"$(cut -d' ' -f1 /proc/loadavg)" "$(summary <"$dir/report")"
@@ -34,7 +34,7 @@ one() { # arguments: binary name, expected exit code, more flags
 
 summary() { # prints the first reason for the verdict, or else how sensitive the comparison was
 	awk '/^VERDICT/ { getline; sub(/^ +/, ""); reason = $0 }
-		/pairs, interleaved/ { pairs = $1 }
+		/pairs, interleaved/ { pairs = $2 }
 		/^TIMES/ { times = 1 }
 		times && /^  cpu \(gate\)/ { cpu = pairs " pairs: cpu B/A " $7 ", " $8 " to " $10 ", detects " $13 }
 		END { print reason ? reason : cpu }'

@@ -38,11 +38,11 @@ func (r *Report) Differences() []DifferenceGroup {
 		if m.Ratio == nil {
 			continue
 		}
-		d, g := Difference{Metric: m, Label: m.Name, Change: *m.Ratio - 1, Limit: m.Tolerance}, &groups[2]
+		d, g := Difference{Metric: m, Label: m.Name, Change: *m.Ratio - 1, Limit: m.limit(r.Threshold)}, &groups[2]
 		d.From, d.To = d.Change, d.Change
 		switch {
 		case m.Tolerance == 0:
-			g, d.Limit = &groups[0], r.Threshold
+			g = &groups[0]
 		case m.Stage == Lockstep:
 			g = &groups[1]
 		}
@@ -137,7 +137,7 @@ func (d Difference) Bar(reach float64) string {
 	return string(cells)
 }
 
-// DifferencesPart is the name of the sections of a Report's page that draw the differences with characters.
+// DifferencesPart is the name of the sections of a Report's Details that draw the differences with characters.
 const DifferencesPart = "B AGAINST A"
 
 // bars adds a table of bars to p for each group of differences.
@@ -149,7 +149,7 @@ func (r *Report) bars(p *table.Page) {
 		t.Head[4] = fmt.Sprintf("%-*s0%*s", barCells, "-"+end, barCells, "+"+end)
 		t.Head[4] = strings.ReplaceAll(t.Head[4], " ", "·") // Markdown would collapse the spaces
 		for _, d := range g.All {
-			t.Add(d.Label, signed(d.Change), d.interval(), fmt.Sprintf("%.3g%%", 100*d.Limit), d.Bar(g.Reach), d.Verdict)
+			t.Add(d.Label, signed(d.Change), d.interval(), percent(d.Limit), d.Bar(g.Reach), d.Verdict)
 		}
 		if i == 0 {
 			g.Name += "; ● change, ━ interval, ┊ threshold"

@@ -41,7 +41,7 @@ func TestVerdictFirst(t *testing.T) {
 	r := Evaluate(drifting(5, 10, 0.1), DefaultOptions())
 	r.Notes = []string{"a remark"}
 	var text, markdown strings.Builder
-	if err := errors.Join(r.Page().Text(&text), r.Page().Markdown(&markdown)); err != nil {
+	if err := errors.Join(r.Details().Text(&text), r.Details().Markdown(&markdown)); err != nil {
 		t.Fatal(err)
 	}
 	g := r.Differences()[0]

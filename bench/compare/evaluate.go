@@ -27,21 +27,15 @@ type Options struct {
 	Threshold float64
 	// Gates names the metrics that can fail a comparison; see result.ParseMetric. If it is nil, DefaultGates is used.
 	Gates []string
+	// Thresholds gives figures their own threshold, by the Name of their result.Metric, or Occupancy. Such a figure is
+	// a gate in addition to Gates, and the threshold also applies to its exact count. +Inf accepts any change.
+	Thresholds map[string]float64
 	// SLOs are the objectives that side B must meet. Run and Recorded check them. They need full runs, not slices.
 	SLOs []result.SLO
 }
 
-// gates returns the names of the timing metrics that can fail a comparison with these runs of side A.
-func (o *Options) gates(a []*result.Result) []string {
-	if o.Gates == nil {
-		return DefaultGates(len(a) > 0 && a[0].Config.Rate > 0)
-	}
-	var names []string
-	for _, name := range o.Gates {
-		names = append(names, metricNamed(name).Name)
-	}
-	return names
-}
+// Occupancy is the name of the commands per batch in Options.Thresholds.
+const Occupancy = "occupancy"
 
 // DefaultOptions returns options with a threshold of 3%.
 func DefaultOptions() Options { return Options{Threshold: 0.03} }
@@ -96,16 +90,8 @@ func Evaluate(s Sets, o Options) *Report {
 			r.Notes = append(r.Notes, fmt.Sprintf("the busiest link in the median run of %c: %s", 'A'+i, l))
 		}
 	}
-	for i := range counts {
-		if m, ok := exact(&counts[i], Lockstep, s.LockA, s.LockB); ok {
-			r.Metrics = append(r.Metrics, m)
-		}
-	}
-	for i := range counts {
-		if m, ok := exact(&counts[i], Load, s.A, s.B); ok {
-			r.Metrics = append(r.Metrics, m)
-		}
-	}
+	r.Metrics = append(r.Metrics, o.counts(Lockstep, s.LockA, s.LockB)...)
+	r.Metrics = append(r.Metrics, o.counts(Load, s.A, s.B)...)
 	gates := o.gates(s.A)
 	level := s.level(len(gates))
 	for _, figure := range figures(gates...) {
@@ -115,7 +101,11 @@ func Evaluate(s Sets, o Options) *Report {
 			continue
 		}
 		m.Gate = slices.Contains(gates, m.Name)
-		r.Metrics = append(r.Metrics, m)
+		r.Metrics = append(r.Metrics, o.applyThreshold(m, func(threshold float64) Metric {
+			own, _ := s.timed(figure, a, b, level, threshold)
+			own.Gate = true
+			return own
+		}))
 		if both := slices.Concat(a, b); slices.Min(both) <= 0 && slices.Max(both) > 0 {
 			r.Notes = append(r.Notes, fmt.Sprintf("%s was 0 in some runs, which its ratio counts as %.3g", m.Name,
 				zeroAs(both)))
@@ -158,10 +148,23 @@ func (r *Report) decide() {
 	}
 }
 
+// counts compares every count that both sides measured.
+func (o *Options) counts(stage string, a, b []*result.Result) (all []Metric) {
+	for _, c := range counts {
+		if m, ok := exact(&c, stage, a, b, c.tolerance); ok {
+			all = append(all, o.applyThreshold(m, func(threshold float64) Metric {
+				own, _ := exact(&c, stage, a, b, threshold)
+				return own
+			}))
+		}
+	}
+	return all
+}
+
 // exact compares a count without statistics. A count is exact if the runs of each side agree within its tolerance. It
-// is worse if the best run of B is worse than the worst run of A by more than that tolerance. A count that is not exact
+// is worse if the best run of B is worse than the worst run of A by more than the threshold. A count that is not exact
 // depends on timing, so it is reported but cannot fail the comparison.
-func exact(c *count, stage string, a, b []*result.Result) (Metric, bool) {
+func exact(c *count, stage string, a, b []*result.Result, threshold float64) (Metric, bool) {
 	va, vb := values(a, c.value), values(b, c.value)
 	if len(va) == 0 || len(vb) == 0 {
 		return Metric{}, false
@@ -174,7 +177,7 @@ func exact(c *count, stage string, a, b []*result.Result) (Metric, bool) {
 	m.A.Lo, m.A.Hi, m.B.Lo, m.B.Hi = slices.Min(va), slices.Max(va), slices.Min(vb), slices.Max(vb)
 	m.Ratio = number(m.B.Center / m.A.Center)
 	m.Exact = len(va) >= exactMin && len(vb) >= exactMin && spread(va) <= c.tolerance && spread(vb) <= c.tolerance
-	rises, falls := m.B.Lo/m.A.Hi-1 > c.tolerance, m.A.Lo/m.B.Hi-1 > c.tolerance
+	rises, falls := m.B.Lo/m.A.Hi-1 > threshold, 1-m.B.Hi/m.A.Lo > threshold
 	if (rises || falls) && stage == Lockstep && math.Abs(m.B.Center-m.A.Center) < c.background {
 		m.Exact = false // the runs of each side have agreed by chance
 	}
@@ -211,7 +214,7 @@ func (s *Sets) timed(t result.Metric, va, vb []float64, level, threshold float64
 		return m, true
 	}
 	m.Lo, m.Hi, m.Confidence = number(math.Exp(e.Lo)), number(math.Exp(e.Hi)), e.Confidence
-	up, down := math.Log1p(threshold), math.Log1p(-threshold)
+	up, down := math.Log1p(threshold), math.Log1p(-min(threshold, 1))
 	m.Verdict = verdictOf(e.Lo > up, e.Hi < down, e.Lo >= down && e.Hi <= up, t.Higher)
 	if t.Higher { // a decrease is a regression
 		m.Detectable = number(1 - math.Exp(-e.Detectable(-down)))
@@ -270,6 +273,7 @@ func number(v float64) *float64 {
 // allocates in the background.
 type count struct {
 	name      string
+	gate      string // its name in Options.Thresholds
 	higher    bool
 	tolerance float64
 	// background is how much the work that depends on time can add per command in lockstep. A change on the path of a
@@ -279,12 +283,12 @@ type count struct {
 }
 
 var counts = []count{
-	{"fsyncs", false, 0.10, 0, func(r *result.Result) float64 { return perCommand(r, r.Cost.Fsyncs) }},
-	{"messages", false, 0.03, 0, func(r *result.Result) float64 { return perOperation(r, r.Cost.Messages) }},
-	{"log bytes", false, 0.01, 0, func(r *result.Result) float64 { return perCommand(r, r.Cost.WALBytes) }},
-	{"network bytes", false, 0.03, 0, func(r *result.Result) float64 { return perOperation(r, r.Cost.NetBytes) }},
-	{"allocations", false, 0.10, 0.75, func(r *result.Result) float64 { return perOperation(r, r.Cost.Allocs) }},
-	{"batch occupancy", true, 0.02, 0, occupancy},
+	{"fsyncs", "fsyncs", false, 0.10, 0, func(r *result.Result) float64 { return perCommand(r, r.Cost.Fsyncs) }},
+	{"messages", "messages", false, 0.03, 0, func(r *result.Result) float64 { return perOperation(r, r.Cost.Messages) }},
+	{"log bytes", "wal_bytes", false, 0.01, 0, func(r *result.Result) float64 { return perCommand(r, r.Cost.WALBytes) }},
+	{"network bytes", "net_bytes", false, 0.03, 0, func(r *result.Result) float64 { return perOperation(r, r.Cost.NetBytes) }},
+	{"allocations", "allocs", false, 0.10, 0.75, func(r *result.Result) float64 { return perOperation(r, r.Cost.Allocs) }},
+	{"batch occupancy", Occupancy, true, 0.02, 0, occupancy},
 }
 
 // perCommand converts a cost per acknowledged operation into a cost per executed command. The generator counts

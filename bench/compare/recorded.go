@@ -83,9 +83,6 @@ func Recorded(a, b []*result.Result, force bool, o Options) (*Report, error) {
 			}
 			notes = append(notes, "different machines or networks, compared with --force: "+strings.Join(d, "; "))
 		}
-		if d := settingsDiffer(a[0], b[0]); len(d) > 0 {
-			notes = append(notes, "settings differ: "+strings.Join(d, ", "))
-		}
 		if a[0].StartedEmpty() != b[0].StartedEmpty() && a[0].Config.SM == b[0].Config.SM && !a[0].Voided &&
 			!b[0].Voided {
 			notes = append(notes, "only one side started on an empty store, which can look like a change in the "+
@@ -193,14 +190,16 @@ func differ(fields [][]string) (out []string) {
 	return out
 }
 
-// settingsDiffer lists the settings that differ, by their JSON names. The default of Procs follows the machine, so two
-// defaults count as the same setting.
-func settingsDiffer(a, b *result.Result) []string {
+func settingsDiffer(a, b *result.Result) []string { return differ(differingSettings(a, b)) }
+
+// differingSettings returns the JSON name and both values of each setting that differs. The default of Procs follows the
+// machine, so two defaults count as the same setting.
+func differingSettings(a, b *result.Result) [][]string {
 	x, y := settings(a), settings(b)
 	if x.Procs == a.Env.GOMAXPROCS && y.Procs == b.Env.GOMAXPROCS {
 		y.Procs = x.Procs
 	}
-	return differ(result.Differing(x, y))
+	return result.Differing(x, y)
 }
 
 // settings returns the settings of a run. Older records lack Procs; their nodes used the same GOMAXPROCS as the

@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -32,6 +33,8 @@ const (
 	Unclear = "unclear"
 	Few     = "too few runs"
 	Info    = "varies" // the count is not repeatable, so it cannot fail the comparison
+
+	Accepted = "accepted" // worse, but within what Options.Thresholds allows
 )
 
 // Stages of measurement.
@@ -99,6 +102,9 @@ type Metric struct {
 	P          *float64 `json:"mann_whitney_p,omitempty"`            // unpaired test, informational only
 	Detectable *float64 `json:"minimum_detectable_effect,omitempty"` // smallest detectable relative regression
 	Verdict    string   `json:"verdict"`
+
+	// Threshold is the figure's own threshold. It is nil if Report.Threshold or Tolerance applies.
+	Threshold *float64 `json:"threshold,omitempty"`
 }
 
 // Summary describes one side by its median and the median's 95% confidence interval. For counts, and for fewer than six
@@ -115,10 +121,17 @@ func (s Summary) spread() string { return stats.Estimate{Lo: s.Lo, Hi: s.Hi}.Ran
 // Outcome returns the verdict and reports whether the comparison was interrupted.
 func (r *Report) Outcome() (verdict string, partial bool) { return r.Verdict, r.Partial }
 
-// Page returns the human-readable report.
+// Page returns the short report: the verdict, what was compared, and one table.
 func (r *Report) Page() *table.Page {
-	p := &table.Page{Name: "paxbench compare", Title: r.title(), VerdictFirst: true,
-		Setup: []table.Line{{Name: "A", Text: r.LabelA}, {Name: "B", Text: r.LabelB}, {Text: r.design()}}}
+	p := r.frame(r.briefReasons())
+	p.Width = 120
+	p.Add("FIGURES", "medians, and the exact counts per command that changed; -v shows the rest", r.overview())
+	return p
+}
+
+// Details returns the full report.
+func (r *Report) Details() *table.Page {
+	p := r.frame(slices.Concat(r.Reasons, r.better()))
 	r.bars(p)
 	r.tables(p)
 	for i, s := range r.Systems {
@@ -126,14 +139,21 @@ func (r *Report) Page() *table.Page {
 		part.Name += " " + string(rune('A'+i))
 		p.Parts = append(p.Parts, part)
 	}
+	r.addStages(p)
+	return p
+}
+
+// frame returns a report without its tables.
+func (r *Report) frame(reasons []string) *table.Page {
+	p := &table.Page{Name: "paxbench compare", Title: r.title(), VerdictFirst: true, Setup: r.setup()}
 	p.Say("VERDICT", "%s", r.sentence())
-	for _, reason := range append(slices.Clone(r.Reasons), r.better()...) {
+	for _, reason := range reasons {
 		p.Say("", "%s", reason)
 	}
 	if r.Verdict == OK && len(r.Undecided) > 0 {
 		p.Say("UNDECIDED", "%s; more --rounds or a quieter machine would tell", strings.Join(r.Undecided, ", "))
 	}
-	r.addStages(p)
+	r.sayStages(p)
 	for _, o := range r.Objectives {
 		word := "MISSED"
 		if o.Met {
@@ -146,6 +166,7 @@ func (r *Report) Page() *table.Page {
 		p.Say("SLO", "%s: %s holds in %d of %d runs of B, and in %d of %d runs of A", word, o.Text, o.MetB, r.RunsB,
 			o.MetA, r.RunsA)
 	}
+	r.sayHowToAccept(p)
 	for _, note := range r.Notes {
 		p.Say("NOTE", "%s", note)
 	}
@@ -168,6 +189,8 @@ func (r *Report) design() string {
 // title returns a short summary of the outcome.
 func (r *Report) title() string {
 	switch {
+	case r.Verdict == OK && r.accepted() != nil:
+		return "B has accepted costs"
 	case r.Verdict == OK && r.better() != nil:
 		return "B is better"
 	case r.Verdict == OK:
@@ -180,19 +203,36 @@ func (r *Report) title() string {
 	return r.Verdict
 }
 
-// better describes the gated metrics on which B is better. It returns nil unless the verdict is OK.
+// better describes the gated metrics on which B is better. It returns nil unless the verdict is OK, without accepted
+// costs.
 func (r *Report) better() (all []string) {
+	if r.Verdict != OK || r.accepted() != nil {
+		return nil
+	}
 	for i := range r.Metrics {
-		if m := &r.Metrics[i]; r.Verdict == OK && m.Gate && m.Verdict == Better {
+		if m := &r.Metrics[i]; m.Gate && m.Verdict == Better {
 			all = append(all, m.sentence(r.Threshold))
 		}
 	}
 	return all
 }
 
+// accepted names the figures that are worse without failing the comparison.
+func (r *Report) accepted() (names []string) {
+	for _, m := range r.Metrics {
+		if m.Verdict == Accepted {
+			names = appendNew(names, m.Name)
+		}
+	}
+	return names
+}
+
 func (r *Report) sentence() string {
 	switch r.Verdict {
 	case OK:
+		if accepted := r.accepted(); accepted != nil {
+			return "ok: no regression is shown, except what --gate accepts: " + strings.Join(accepted, ", ")
+		}
 		if r.better() != nil {
 			return "B is better, and nothing is worse:"
 		}
@@ -266,14 +306,14 @@ func decimals(v *float64, digits int) string {
 
 // sentence describes how much worse or better the metric is.
 func (m *Metric) sentence(threshold float64) string {
-	if m.Exact {
-		where := "with one command in flight"
-		if m.Stage == Load {
-			where = "under load"
-		}
-		return fmt.Sprintf("%s per command %s: %s became %s, beyond the tolerance of %.3g%%",
-			m.Name, where, m.A.spread(), m.B.spread(), 100*m.Tolerance)
+	limit := m.limit(threshold)
+	if m.Verdict == Better { // a wide threshold of its own only applies to a change for the worse
+		limit = min(limit, cmp.Or(m.Tolerance, threshold))
 	}
-	return fmt.Sprintf("%s: B/A is %.3f, with %.1f%% confidence between %.3f and %.3f: entirely beyond %.3g%%",
-		m.Name, *m.Ratio, 100*m.Confidence, *m.Lo, *m.Hi, 100*threshold)
+	if m.Exact {
+		return fmt.Sprintf("%s per command %s: %s became %s, beyond the tolerance of %s",
+			m.Name, m.where(), m.A.spread(), m.B.spread(), percent(limit))
+	}
+	return fmt.Sprintf("%s: B/A is %.3f, with %.1f%% confidence between %.3f and %.3f: entirely beyond %s",
+		m.Name, *m.Ratio, 100*m.Confidence, *m.Lo, *m.Hi, percent(limit))
 }

@@ -238,7 +238,7 @@ func (d *driver) violated(name string, pair [2]*result.Result) error {
 func (d *driver) extended(pair [2]*result.Result) bool {
 	failed := attempts{pair[:1], pair[1:]}.failedLoad(true, d.gates(pair[:1]))
 	shortfall := max(d.shortfall, pair[0].Shortfall(d.SLOs), pair[1].Shortfall(d.SLOs))
-	for _, name := range d.Gates {
+	for _, name := range d.gates(pair[:1]) {
 		gate := metricNamed(name)
 		shortfall = max(shortfall, gate.Shortfall(pair[0]), gate.Shortfall(pair[1]))
 	}

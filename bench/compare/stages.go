@@ -46,7 +46,7 @@ func stageTimes(runs []*result.Result, stage int) (nanos []float64) {
 
 func (m *Metric) change() float64 { return m.B.Center - m.A.Center }
 
-// addStages adds the table of the stages, and says which of them changed, beginning with the largest change.
+// addStages adds the table of the stages.
 func (r *Report) addStages(p *table.Page) {
 	t := table.Table{Head: []string{"", "A", "B", "verdict"}, Left: map[int]bool{3: true}}
 	for _, m := range r.Stages {
@@ -56,6 +56,10 @@ func (r *Report) addStages(p *table.Page) {
 		t.Add(m.Name, show(m.Name, m.A.Center), show(m.Name, m.B.Center), m.Verdict)
 	}
 	p.Add("WHERE A WRITE'S TIME GOES", "the median of the runs' mean times in each stage", t)
+}
+
+// sayStages says which stages changed, beginning with the largest change.
+func (r *Report) sayStages(p *table.Page) {
 	var changed []string
 	byChange := func(a, b Metric) int { return cmp.Compare(math.Abs(b.change()), math.Abs(a.change())) }
 	for _, m := range slices.SortedStableFunc(slices.Values(r.Stages), byChange) {

@@ -58,7 +58,7 @@ func TestStageWithoutTime(t *testing.T) {
 		}
 	}
 	var text strings.Builder
-	if err := r.Page().Text(&text, false); err != nil {
+	if err := r.Details().Text(&text, false); err != nil {
 		t.Fatal(err)
 	}
 	if !strings.Contains(text.String(), "quorum went from 0") || strings.Contains(text.String(), "reply") {

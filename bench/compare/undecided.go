@@ -25,7 +25,7 @@ func (m *Metric) isTimedGate() bool { return m.Gate && m.Lo != nil && m.Hi != ni
 // noteUndecided lists the gates that neither show a regression nor rule one out.
 func (r *Report) noteUndecided() {
 	for _, m := range r.Metrics {
-		if m.isTimedGate() && m.Verdict == Unclear && m.worstCase() > r.Threshold {
+		if m.isTimedGate() && m.Verdict == Unclear && m.worstCase() > m.limit(r.Threshold) {
 			r.Undecided = append(r.Undecided, fmt.Sprintf("%s may be up to %.0f%% worse", m.Name, 100*m.worstCase()))
 		}
 	}
@@ -93,7 +93,7 @@ func (r *Report) weighDisturbance(s Sets, detect float64) {
 	r.Notes = append(r.Notes, fmt.Sprintf("the machine disturbed %d of %d pairs, which widen the intervals; last reason: %s",
 		disturbed, len(s.A), why))
 	first := slices.IndexFunc(r.Metrics, func(m Metric) bool { return m.isTimedGate() })
-	decided := first < 0 || r.Metrics[first].worstCase() <= max(detect, r.Threshold)
+	decided := first < 0 || r.Metrics[first].worstCase() <= max(detect, r.Metrics[first].limit(r.Threshold))
 	if r.Verdict == OK && len(s.A)-disturbed < RunsMin && r.Undecided != nil && !decided {
 		r.Verdict, r.Cause = Inconclusive, result.ByMachine
 		r.reason("the machine was too noisy to decide: %s", strings.Join(r.Undecided, ", "))

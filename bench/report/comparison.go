@@ -27,8 +27,8 @@ func differencePlots(r *comparison.Report) (all []plot) {
 		}
 		note := "The line is the range over all runs, and the shaded area is the tolerance."
 		if g.All[0].Tolerance == 0 {
-			note = fmt.Sprintf("The line is the confidence interval, and the shaded area is the threshold of %.3g%%. "+
-				"A gate fails if its whole interval lies beyond the threshold, on the worse side.", 100*r.Threshold)
+			note = "The line is the confidence interval, and the shaded area is the threshold. " +
+				"A gate fails if its whole interval lies beyond the threshold, on the worse side."
 		}
 		all = append(all, c.plot(note))
 	}
@@ -43,7 +43,7 @@ func addComparison(s *junitSuite, r *comparison.Report) {
 	s.Properties = []junitValue{{"A", r.LabelA}, {"B", r.LabelB}}
 	for _, g := range r.Differences() {
 		for _, d := range g.All {
-			words := fmt.Sprintf("%s: %s, threshold %.3g%%", d.Verdict, d, 100*d.Limit)
+			words := fmt.Sprintf("%s: %s, threshold %.6g%%", d.Verdict, d, 100*d.Limit)
 			c := junitCase{Name: g.Name + ": " + d.Name, Output: d.Bar(g.Reach) + " " + words}
 			switch {
 			case !d.Gate:

@@ -34,7 +34,10 @@ func ExperimentsHTML(w io.Writer, all []Experiment) error {
 		switch r := e.Record.(type) {
 		case *comparison.Report:
 			verdicts.Setup, rest.Setup = rest.Setup, nil // the plots mean nothing without knowing the sides
-			rest.Parts = slices.DeleteFunc(rest.Parts,
+			for _, part := range own.Parts {
+				verdicts.Add("", "", part.Table)
+			}
+			rest.Parts = slices.DeleteFunc(r.Details().Parts,
 				func(p table.Part) bool { return p.Name == comparison.DifferencesPart })
 		case *experiment.SweepRecord:
 			leadWithResults(r, verdicts, rest)

@@ -34,7 +34,7 @@ func TestPagesAnswerFirst(t *testing.T) {
 	for name, parts := range map[string][]string{
 		"run":  {"<b>safety</b>", `class="big"`, "<svg", "<table", "a remark"},
 		"runs": {"MISSED", "<table", "<svg", "<b>validity</b>: valid"},
-		"compare": {"B is worse</h1>", "REGRESSION", "B against A: timings", `class="limit"`, `class="error ink"`,
+		"compare": {"B is worse</h1>", "REGRESSION", "<b>machine</b>", "<table", "B against A: timings", `class="limit"`, `class="error ink"`,
 			"<table", "a note about the machine"},
 		"failover": {"<b>safety</b>", "median outage", "115 <span", "Distribution of outages", "One outage: throughput",
 			"outage of 110 ms", "kill leader, 20 times", "<table"},

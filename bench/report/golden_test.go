@@ -23,7 +23,7 @@ func TestGoldenExperiments(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	err := errors.Join(table.JSON(&b, sampleComparison(0.9).Metrics),
+	err := errors.Join(sampleComparison(0.9).Details().Text(&b), table.JSON(&b, sampleComparison(0.9).Metrics),
 		table.JSON(&b, sampleTrend().Series[0].Tracks[0].Levels))
 	if err != nil {
 		t.Fatal(err)

@@ -126,7 +126,7 @@ func BenchmarkDo(b *testing.B) {
 `
 
 // TestDocumentedGate runs the scripts of the manual in a user's repository, whose state machine has become slower. The
-// gate must fail for that change and when it has nothing to compare, and pass otherwise.
+// gate must fail for that change, for new allocations and when it has nothing to compare, and pass otherwise.
 func TestDocumentedGate(t *testing.T) {
 	testlong.Only(t)
 	t.Parallel()
@@ -159,9 +159,12 @@ func TestDocumentedGate(t *testing.T) {
 		printf %s "$NEW" >store/user_test.go`, true, "")
 	measure, gate := scripts[0][1], scripts[1][1]
 	run(measure, true, "p99-sec")
-	run(gate, false, "slower: Do")
+	run(gate, false, "worse: Do")
+	// The allocations of a single call are mostly the cluster's background work, which grows with the call's time.
+	run("sed -i 's/[0-9]* allocs.op/0 allocs\\/op/' old.txt new.txt\n"+gate, false, "sec/op")
 	run("mv old.txt x; mv new.txt old.txt; mv x new.txt\n"+gate, true, "")
 	run("cp old.txt new.txt\n"+gate, true, "")
+	run("sed -i 's/0 allocs/5 allocs/' new.txt\n"+gate, false, "0 to 5 allocs/op")
 	run("sed -i 's/^cpu: .*/cpu: other/; s/^goos: .*/goos: other/' new.txt\n"+gate, false, "nothing was compared")
 	run("rm store/testdata/input\n"+measure, false, "testdata/input: no such file")
 }

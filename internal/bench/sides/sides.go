@@ -43,6 +43,7 @@ type Plan struct {
 	Sides          [2]Side
 	Slice          time.Duration // the length of a slice
 	Env            []string      // the environment of the child processes
+	Notes          []string      // for the report
 
 	pinned []*os.File // the sides' executables, held open until Close
 }
@@ -79,7 +80,7 @@ func (p *Plan) Run(ctx context.Context, l *experiment.Lab) (experiment.Record, e
 	if err != nil {
 		return nil, err
 	}
-	r.Notes = append(r.Notes, notes...)
+	r.Notes = slices.Concat(r.Notes, p.Notes, notes)
 	return r, nil
 }
 

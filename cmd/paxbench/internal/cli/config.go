@@ -1,8 +1,13 @@
 package cli
 
 import (
+	"fmt"
+	"strings"
+
+	"github.com/goccy/go-yaml/ast"
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // ConfigFlags adds --config and --print-config to cmd. It sets cmd.RunE to a function that applies the settings from
@@ -38,5 +43,24 @@ func (a *App) ConfigFlags(cmd *cobra.Command, run func() error) {
 	}
 }
 
-// ApplyFile sets the flags of cmd from a configuration file.
-func ApplyFile(cmd *cobra.Command, path string) error { return fromFile(cmd, path, sources{}) }
+// ApplyFile sets the flags of cmd from a configuration file, which may have been written for a command with the flags
+// other. It returns the settings that only that command has, unparsed.
+func ApplyFile(cmd *cobra.Command, path string, other *pflag.FlagSet) (map[string]string, error) {
+	from := sources{}
+	left := map[string]string{}
+	err := eachPair(path, func(key, line string, pair *ast.MappingValueNode) error {
+		switch {
+		case isDefault(cmd.Flags(), key, line), isDefault(other, key, line):
+			return nil
+		case cmd.Flags().Lookup(key) != nil, other.Lookup(key) == nil:
+			return fromPair(cmd.Flags(), pair, from)
+		}
+		values, err := valuesOf(pair.Value)
+		if err != nil {
+			return fmt.Errorf("%s: %v", key, err)
+		}
+		left[key] = strings.Join(values, ",")
+		return nil
+	})
+	return left, err
+}

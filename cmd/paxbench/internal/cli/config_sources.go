@@ -126,6 +126,27 @@ var readsRunConfig = []string{"compare", "failover", "groups", "metastability", 
 
 // fromFile applies the settings in a YAML file. An unknown key is an error that names its line.
 func fromFile(cmd *cobra.Command, path string, from sources) error {
+	flags := cmd.Flags()
+	var run *pflag.FlagSet // nil unless cmd accepts the settings of run
+	if slices.Contains(readsRunConfig, cmd.Name()) {
+		runCmd, _, _ := cmd.Root().Find([]string{"run"})
+		run = runCmd.Flags()
+	}
+	return eachPair(path, func(key, line string, pair *ast.MappingValueNode) error {
+		if isDefault(flags, key, line) || run != nil && isDefault(run, key, line) {
+			return nil
+		}
+		if run != nil && from[key] == "" {
+			if err := checkRunOutput(cmd, key, pair.Value.GetToken().Value); err != nil {
+				return err
+			}
+		}
+		return fromPair(flags, pair, from)
+	})
+}
+
+// eachPair calls visit for each setting in a YAML file. It adds the file and the line to an error.
+func eachPair(path string, visit func(key, line string, pair *ast.MappingValueNode) error) error {
 	text, err := readConfig(path)
 	if err != nil {
 		return Usagef("configuration file: %v", err)
@@ -139,12 +160,6 @@ func fromFile(cmd *cobra.Command, path string, from sources) error {
 		}
 		return Usagef("configuration file %s: %v", path, err)
 	}
-	flags := cmd.Flags()
-	var run *pflag.FlagSet // nil unless cmd accepts the settings of run
-	if slices.Contains(readsRunConfig, cmd.Name()) {
-		runCmd, _, _ := cmd.Root().Find([]string{"run"})
-		run = runCmd.Flags()
-	}
 	for _, doc := range file.Docs {
 		pairs, err := pairsOf(doc.Body)
 		if err != nil {
@@ -153,17 +168,7 @@ func fromFile(cmd *cobra.Command, path string, from sources) error {
 		for _, pair := range pairs {
 			number := pair.Key.GetToken().Position.Line
 			key, line := pair.Key.GetToken().Value, lines[min(number, len(lines))-1]
-			if isDefault(flags, key, line) || run != nil && isDefault(run, key, line) {
-				continue
-			}
-			var err error
-			if run != nil && from[key] == "" {
-				err = checkRunOutput(cmd, key, pair.Value.GetToken().Value)
-			}
-			if err == nil {
-				err = fromPair(flags, pair, from)
-			}
-			if err != nil {
+			if err := visit(key, line, pair); err != nil {
 				return Usagef("configuration file %s, line %d: %v", path, number, err)
 			}
 		}

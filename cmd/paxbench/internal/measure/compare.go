@@ -33,6 +33,8 @@ type compareConfig struct {
 	binaries [2]string
 	names    [2]string // labels for the report; an empty one is derived from the side's binary and flags
 	plan     sides.Plan
+	gates    gateList
+	serve    *pflag.FlagSet // the flags of serve, whose configuration files a side accepts
 	force    bool
 	foreign  bool // a side measures a system other than our engine
 }
@@ -55,7 +57,8 @@ func newCompare(a *app) *cobra.Command {
 		Use:   "compare [flags] [FILE_A FILE_B]",
 		Short: "Compare two settings, builds or sets of records, and detect regressions",
 		Long: `compare measures two sides, A and B, alternately on one machine, which takes about two minutes.
-A side is a build, flags of run, or a configuration file: give two *.yaml files, or --config in --a and --b.
+A side is a build, flags of run, or a configuration file of run or serve: give two *.yaml files, or --config in --a
+and --b. The report is the verdict and one table; -v shows the rest.
 Alternatively it compares two record files, or two directories of them (all *.json files, which must share one
 configuration). A file may hold several records.
 
@@ -99,6 +102,7 @@ violated, 6 inconclusive, 130 interrupted.`,
   paxbench compare --binary-a ./paxbench.base --binary-b ./paxbench --threshold 5% --format markdown
   paxbench compare old.yaml new.yaml --rate 2000 --fault kill:leader --gate outage,p99.9
   paxbench compare --rate 2000 --gate p50,p99 --a '--fsync always' --b '--fsync interval=10ms'
+  paxbench compare --b '--compress s2' --gate p99=10%,cpu=any
   paxbench compare --a '--system etcd' --b '--system nats'
   paxbench compare results/base results/head --format html > compare.html`,
 		Args: cobra.ArbitraryArgs,
@@ -124,9 +128,10 @@ violated, 6 inconclusive, 130 interrupted.`,
 	}), setting.In("Verdict", setting.Table{
 		{Name: "threshold", Value: setting.Parsed(&c.plan.Options.Threshold, parseShare), Default: "3%", Kind: "share",
 			Usage: "smallest change that counts as a regression"},
-		{Name: "gate", Value: setting.Parsed(&c.plan.Options.Gates, parseMetrics), Kind: "names", List: true,
+		{Name: "gate", Value: setting.Parsed(&c.gates, parseGates), Kind: "names", List: true,
 			Suggest: metricNames(),
-			Usage: "figures that can fail the comparison; any metric of --slo, such as p99.9, outage or failed" +
+			Usage: "figures that can fail the comparison; any metric of --slo, such as p99.9, outage or failed. " +
+				"p99=10% gives a figure its own threshold, and wal_bytes=any accepts a cost" +
 				" (default: throughput,p99,cpu, or p50,p99,cpu with --rate)"},
 		{Name: "detect", Value: setting.Parsed(&c.plan.Detect, parseShare), Default: "7%", Kind: "share",
 			Ignored: exact,
@@ -157,8 +162,16 @@ violated, 6 inconclusive, 130 interrupted.`,
 			Range: setting.Between(0, 1<<10, "0 skips the exact counts"),
 			Usage: "lockstep runs per side, which provide the exact counts; 0 for none"},
 	}))
-	cli.Add(fs, runTable(&c.Config), outputTable(&c.output, "the comparison", formats))
+	outputs := outputTable(&c.output, "the comparison", formats)
+	outputs[slices.IndexFunc(outputs, func(s setting.Setting) bool { return s.Name == "verbose" })] = setting.Setting{
+		Name: "verbose", Short: "v", Value: &c.output.verbose, Section: setting.Output,
+		Usage: "show all tables of the report, and detailed progress unless --quiet is given"}
+	cli.Add(fs, runTable(&c.Config), outputs)
 	a.ConfigFlags(cmd, func() error {
+		c.plan.Gates = c.gates.names
+		c.plan.Thresholds = c.gates.thresholds
+		serve, _, _ := cmd.Root().Find([]string{"serve"})
+		c.serve = serve.Flags()
 		deriveSettings(fs, &c.Config)
 		if slices.ContainsFunc(fs.Args(), isConfigFile) {
 			if err := c.useConfigFiles(fs.Args()); err != nil {
@@ -184,14 +197,21 @@ func parseShare(text string) (float64, error) {
 // parseMetrics parses a list of metrics, and returns their names.
 func parseMetrics(text string) (names []string, err error) {
 	for word := range strings.SplitSeq(text, ",") {
-		word = strings.TrimSpace(word)
-		m, err := result.ParseMetric(word)
+		m, err := parseMetric(strings.TrimSpace(word))
 		if err != nil {
-			return nil, fmt.Errorf("%w%s", err, cli.DidYouMean(word, metricNames()))
+			return nil, err
 		}
 		names = append(names, m.Name)
 	}
 	return names, nil
+}
+
+func parseMetric(name string) (result.Metric, error) {
+	m, err := result.ParseMetric(name)
+	if err != nil {
+		return m, fmt.Errorf("%w%s", err, cli.DidYouMean(name, metricNames()))
+	}
+	return m, nil
 }
 
 func metricNames() (names []string) {
@@ -234,7 +254,7 @@ func (a *app) compareRecorded(c *compareConfig, paths []string) error {
 }
 
 // recordedFlags lists the flags that apply to a comparison of recorded files.
-var recordedFlags = strings.Fields("name-a name-b threshold gate slo force output format quiet no-color config")
+var recordedFlags = strings.Fields("name-a name-b threshold gate slo force output format quiet verbose no-color config")
 
 // ignoreMeasuringFlags is for a comparison of recorded files. It warns about each flag that applies only to live runs.
 func (a *app) ignoreMeasuringFlags(fs *pflag.FlagSet) {
@@ -388,13 +408,12 @@ func (c *compareConfig) side(i int) (side, error) {
 	if (&load.Config{YCSB: settings.Workload}).Inserts() { // every slice would insert the same keys
 		s.fullRun = append(s.fullRun, "workload")
 	}
-	for _, gate := range c.plan.Gates {
-		m, _ := result.ParseMetric(gate) // cannot fail: the flag has accepted it
+	for _, m := range c.gates.metrics() {
 		if m.NeedsFault && len(settings.Faults) == 0 {
 			return s, cli.Usagef("--gate %s: this figure describes an injected fault, and side %c has none; give "+
-				"--fault, or gate on 'unavailable' for any outage", gate, 'A'+i)
+				"--fault, or gate on 'unavailable' for any outage", m.Name, 'A'+i)
 		}
-		if !m.IsPercentile() && !slices.Contains(compare.TimeNames(), gate) {
+		if !m.IsPercentile() && !slices.Contains(compare.TimeNames(), m.Name) {
 			s.fullRun = append(s.fullRun, "gate")
 		}
 	}

@@ -23,7 +23,7 @@ func (a *app) conclude(r reportable, o *outputConfig, stopped bool) error {
 	if o.format == "junit" {
 		r = judged
 	}
-	if err := writePage(a.Out, r, o.format, o.noColor); err != nil {
+	if err := writePage(a.Out, withDetails(r, o.format, o.verbose), o.format, o.noColor); err != nil {
 		return err
 	}
 	switch r := judged.(type) {

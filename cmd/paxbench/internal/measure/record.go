@@ -59,6 +59,15 @@ type judgedPage struct {
 func (j judgedPage) Page() *table.Page       { return j.page }
 func (j judgedPage) Outcome() (string, bool) { return j.verdict, false }
 
+// withDetails applies --verbose to the report of a comparison. Formats other than text and Markdown are always complete.
+func withDetails(r reportable, format string, verbose bool) reportable {
+	short := format == "text" || format == "markdown"
+	if c, ok := r.(*compare.Report); ok && short && verbose {
+		return judgedPage{c.Details(), c.Verdict}
+	}
+	return r
+}
+
 // writePage writes the report of a run, a replay or an experiment in one of its formats.
 func writePage(w io.Writer, r reportable, format string, noColor bool) error {
 	var runs []report.Run

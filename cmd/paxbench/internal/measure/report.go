@@ -31,6 +31,7 @@ type reportConfig struct {
 	file    string
 	series  string
 	noColor bool
+	verbose bool
 }
 
 func newReport(a *app) *cobra.Command {
@@ -75,6 +76,7 @@ set PAXBENCH_MAX_INPUT_MIB to a higher limit.`,
 		{Name: "series", Value: &c.series, Choices: result.Series,
 			Ignored: setting.Unless("format", "hgrm", "it applies to --format hgrm"),
 			Usage:   "latency distribution to write with --format hgrm"},
+		{Name: "verbose", Short: "v", Value: &c.verbose, Usage: "show all tables of a comparison in text and Markdown"},
 		{Name: "no-color", Value: &c.noColor, Usage: "disable colored output"},
 	})
 	return cmd
@@ -268,7 +270,7 @@ func (c *reportConfig) write(w io.Writer, records []*record) error {
 		if i > 0 && (c.format == "text" || c.format == "markdown") {
 			fmt.Fprintln(w)
 		}
-		if err := writePage(w, page, c.format, c.noColor); err != nil {
+		if err := writePage(w, withDetails(page, c.format, c.verbose), c.format, c.noColor); err != nil {
 			return err
 		}
 	}
