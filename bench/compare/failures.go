@@ -84,7 +84,7 @@ func (all attempts) failedOps(threshold float64, sliced bool) string {
 	var bad, total [2]uint64
 	for side, runs := range all {
 		for _, r := range runs {
-			n := r.Throughput.Failed + r.Throughput.Unknown
+			n := uint64(r.Unanswered("response"))
 			bad[side], total[side] = bad[side]+n, total[side]+n+r.Throughput.Ops
 			shares[side] = append(shares[side], float64(n)/float64(max(n+r.Throughput.Ops, 1)))
 			t[side].runs++
@@ -101,7 +101,7 @@ func (all attempts) failedOps(threshold float64, sliced bool) string {
 	if share(1) <= share(0) || !more && !worse(t[0], t[1], sliced) {
 		return ""
 	}
-	return fmt.Sprintf("operations that failed or have an unknown outcome: %.3g%% of B's, in %d of %d runs; "+
+	return fmt.Sprintf("operations that failed, have an unknown outcome or were not sent: %.3g%% of B's, in %d of %d runs; "+
 		"%.3g%% of A's, in %d of %d runs", 100*share(1), t[1].bad, t[1].runs, 100*share(0), t[0].bad, t[0].runs)
 }
 
@@ -121,6 +121,9 @@ func (r *Report) conclude(s Sets, all attempts, o Options, sliced bool) {
 		r.fail(Regression, why)
 	}
 	r.checkObjectives(s, o.SLOs)
+	for _, m := range figures(gates...) {
+		r.Notes = slices.Concat(r.Notes, unansweredNote(m, s.A, "A's"), unansweredNote(m, s.B, "B's"))
+	}
 	for _, gate := range gates {
 		compared := slices.ContainsFunc(r.Metrics, func(m Metric) bool { return m.Name == gate && m.Tolerance == 0 })
 		short := cutShort(metricNamed(gate), s.B)
@@ -129,8 +132,8 @@ func (r *Report) conclude(s Sets, all attempts, o Options, sliced bool) {
 		case 2*short > len(s.B): // a lower bound can prove a regression, but cannot rule one out
 			r.Verdict = Inconclusive
 			r.Cause = result.BySetup
-			r.reason("%s is only a lower bound in %d of B's %d runs, because the fault or the run ended first; use a "+
-				"longer --fault and --duration", gate, short, len(s.B))
+			r.reason("%s is only a lower bound in %d of B's %d runs, because operations got no answer, or the fault or "+
+				"the run ended first; use a longer --fault and --duration, or another --gate", gate, short, len(s.B))
 		case compared:
 		case slices.Contains(TimeNames(), gate): // another system may report no CPU time
 			r.Notes = append(r.Notes, fmt.Sprintf("%s is not compared, because some runs did not measure it", gate))

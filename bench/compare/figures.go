@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"fmt"
 	"math"
 	"slices"
 
@@ -8,6 +9,9 @@ import (
 )
 
 const throughput = "throughput"
+
+// endless is the least value of a time that did not end, such as the latency of an unanswered operation.
+const endless = float64(result.NoAnswer)
 
 // TimeNames returns the names of the figures that are gates by default, in an open or a closed loop. Options.Gates also
 // accepts every other name that result.ParseMetric does.
@@ -54,8 +58,8 @@ func measured(m result.Metric, runs []*result.Result) (all []float64) {
 		if missing || tooFewSamples {
 			continue
 		}
-		if v >= math.MaxInt64 {
-			v = float64(r.Throughput.Window)
+		if v >= endless {
+			v = float64(max(r.Throughput.Window, r.Latency.Response.Max))
 		}
 		all = append(all, v)
 	}
@@ -90,7 +94,7 @@ func cutShort(m result.Metric, runs []*result.Result) (n int) {
 	for _, r := range runs {
 		v, _ := m.Of(r)
 		endedByRepair := slices.Contains(failoverTimes, m.Name) && missedFailover(r)
-		if v >= math.MaxInt64 || endedByRepair {
+		if v >= endless || endedByRepair {
 			n++
 		}
 	}
@@ -104,4 +108,18 @@ func missedFailover(r *result.Result) bool {
 		minority := len(f.Nodes) > 0 && 2*len(f.Nodes) < r.Config.Nodes
 		return minority && r.NoFailover(&f)
 	})
+}
+
+// unansweredNote says in how many runs a figure fell among the unanswered operations. It is empty if it never did.
+func unansweredNote(m result.Metric, runs []*result.Result, whose string) []string {
+	n := 0
+	for _, r := range runs {
+		if v, _ := m.Of(r); v == float64(result.NoAnswer) {
+			n++
+		}
+	}
+	if n == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s got no answer in %d of %s runs, and counts as the length of the run", m.Name, n, whose)}
 }

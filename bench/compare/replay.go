@@ -72,7 +72,7 @@ func outcomes(was, again *result.Result) table.Table {
 			row(cmp.Or(replayLabels[m.Name], m.Label), value, m.Unit.Format)
 		}
 	}
-	row("response max", func(r *result.Result) float64 { return float64(r.Latency.Response.Max) }, nanos)
+	row("response max", func(r *result.Result) float64 { return float64(r.Ranked("response").Max) }, nanos)
 	for _, m := range counts {
 		if measured(m.value) {
 			row(m.name, m.value, func(v float64) string { return fmt.Sprintf("%.4g", v) })
@@ -93,9 +93,9 @@ func outcomes(was, again *result.Result) table.Table {
 	return t
 }
 
-// ratio returns b/a. It returns nil if a is zero or either value is result.Never.
+// ratio returns b/a. It returns nil if a is zero or either value is result.Never or endless.
 func ratio(a, b float64) *float64 {
-	if a < 0 || b < 0 {
+	if min(a, b) < 0 || max(a, b) >= endless {
 		return nil
 	}
 	return number(b / a)

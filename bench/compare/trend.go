@@ -3,6 +3,7 @@ package compare
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -125,6 +126,8 @@ func TrendWith(metrics []string, runs []TrendRun, threshold float64, force bool)
 		for _, m := range figures(metrics...) {
 			if track := t.track(m, usable[i]); track.Points != nil {
 				s.Tracks = append(s.Tracks, track)
+				all := slices.Concat(slices.Collect(maps.Values(usable[i]))...)
+				t.Notes = append(t.Notes, unansweredNote(m, all, "the")...)
 			}
 		}
 		if s.Tracks != nil {

@@ -291,8 +291,9 @@ func (r *FailoverRecord) phases() table.Table {
 		var times [4][]float64
 		for _, p := range all[name] {
 			rates = append(rates, p.OpsPerSec)
-			for i, v := range []int64{p.Response.P50, p.Response.P90, p.Response.P99, p.Response.Max} {
-				if p.Response.Count > 0 {
+			l := p.Ranked()
+			for i, v := range []int64{l.P50, l.P90, l.P99, l.Max} {
+				if l.Count > 0 {
 					times[i] = append(times[i], float64(v))
 				}
 			}

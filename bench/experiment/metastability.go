@@ -195,11 +195,11 @@ func (p *Metastability) record(r *result.Result) *MetastabilityRecord {
 		out.Reasons = append(out.Reasons,
 			fmt.Sprintf("in %s after the overload there was no second with a p99 below %s and %.0f%% of the rate",
 				p.After, result.Duration(out.Bound), 100*rateBack))
-	case last.Rate < rateBack*last.Offered || last.P99 > out.Bound:
+	case last.Rate < rateBack*last.Offered || last.ranked().P99 > out.Bound:
 		out.Verdict = NotRecovered
 		out.Reasons = append(out.Reasons,
 			fmt.Sprintf("the cluster recovered briefly, but in the last third %s of %s operations/s were served, at a p99 of %s",
-				result.Count(last.Rate), result.Count(last.Offered), result.Duration(last.P99)))
+				result.Count(last.Rate), result.Count(last.Offered), result.Duration(last.ranked().P99)))
 	case r.Safety.Apart != "":
 		out.Verdict = NotRecovered
 		out.Reasons = append(out.Reasons, r.Safety.Apart)
@@ -218,7 +218,7 @@ func good(intervals []result.Interval, bound int64, offered float64) bool {
 	length, ops := int64(0), uint64(0)
 	var p99 []int64
 	for _, i := range intervals {
-		length, ops, p99 = length+i.Length, ops+i.Ops, append(p99, i.P99)
+		length, ops, p99 = length+i.Length, ops+i.Ops, append(p99, i.Ranked().P99)
 		if i.Ops == 0 {
 			return false
 		}
@@ -228,6 +228,12 @@ func good(intervals []result.Interval, bound int64, offered float64) bool {
 		}
 	}
 	return false
+}
+
+// ranked returns the phase's latencies with its failed operations. See result.Result.Ranked.
+func (p *Phase) ranked() result.Latency {
+	acked := int64(p.Rate * time.Duration(p.End-p.Start).Seconds())
+	return result.Latency{P50: p.P50, P99: p.P99, Max: p.Max, Count: acked}.Rank("", int64(p.Failed+p.Unknown))
 }
 
 // phase summarizes the intervals in [from, to). Its percentiles are medians of the per-interval percentiles.
@@ -354,8 +360,9 @@ func (r *MetastabilityRecord) table() table.Table {
 		"not sent", "heap per node"}}
 	for i := range r.Phases {
 		p := &r.Phases[i]
-		t.Add(p.Name, result.Count(p.Offered), result.Count(p.Rate), result.Duration(p.P50), result.Duration(p.P99),
-			result.Duration(p.Max), result.Count(float64(p.Failed)),
+		l := p.ranked()
+		t.Add(p.Name, result.Count(p.Offered), result.Count(p.Rate), result.Duration(l.P50), result.Duration(l.P99),
+			result.Duration(l.Max), result.Count(float64(p.Failed)),
 			result.Count(float64(p.Unknown)), result.Count(float64(p.Outstanding)), result.Count(float64(p.Waiting)),
 			result.Bytes(float64(p.HeapMax)))
 	}

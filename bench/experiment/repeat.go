@@ -76,7 +76,8 @@ func (r *RepeatRecord) Page() *table.Page {
 		row.set(run)
 		cells := slices.Repeat([]string{"-"}, 5)
 		if t := &run.Throughput; !run.Voided {
-			cells = []string{result.Count(row.Ops), result.Duration(row.Response.P50), result.Duration(row.Response.P99),
+			l := run.Ranked("response")
+			cells = []string{result.Count(row.Ops), result.Duration(l.P50), result.Duration(l.P99),
 				result.Count(float64(t.Failed)), result.Count(float64(t.Unknown))}
 		} else {
 			p.Say("SAFETY", "VIOLATED: seed %d: %s", run.Seed, run.SafetyWords())

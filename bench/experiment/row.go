@@ -27,7 +27,8 @@ type SweepRow struct {
 	Cost     result.Cost    `json:"cost_per_op"`
 	System   *result.System `json:"system,omitempty"`
 	Partial  bool           `json:"partial,omitempty"` // the run was interrupted, so the summaries leave it out
-	// More holds the figures that have no field of their own, under the keys of Summary.Figures.
+	// More holds the figures that have no field of their own, under the keys of Summary.Figures. That includes the
+	// percentiles that unanswered operations raise above those of Response.
 	More map[string]float64 `json:"more,omitempty"`
 
 	// Run is the full record, from which the other fields follow. It is nil if the run failed. An old or very large
@@ -56,8 +57,10 @@ func (r *SweepRow) set(run *result.Result) {
 	r.Cost = run.Cost
 	r.Partial = run.Partial
 	r.More = figuresOf(run)
-	for key := range r.inFields() {
-		delete(r.More, key)
+	for key, v := range r.inFields() {
+		if r.More[key] == v {
+			delete(r.More, key)
+		}
 	}
 	if len(run.SLOs) > 0 {
 		met := run.Met()
@@ -69,7 +72,8 @@ func (r *SweepRow) summary() string {
 	if r.outcome() == result.Violated {
 		return "SAFETY VIOLATED"
 	}
-	return fmt.Sprintf("%s ops/s, p99 %s, %s", result.Count(r.Ops), result.Duration(r.Response.P99), r.words())
+	return fmt.Sprintf("%s ops/s, p99 %s, %s", result.Count(r.Ops), result.Duration(r.Run.Ranked("response").P99),
+		r.words())
 }
 
 // words returns the row's outcome as a report shows it.
@@ -113,7 +117,7 @@ func figuresOf(r *result.Result) map[string]float64 {
 		}
 	}
 	for _, c := range r.Classes {
-		all[c.Label()+classSuffix] = float64(c.Response.P50)
+		all[c.Label()+classSuffix] = float64(c.Ranked().P50)
 	}
 	return all
 }

@@ -511,7 +511,11 @@ func (r *ScenarioRecord) Page() *table.Page {
 		if w.missesBallots() || w.Slots == 0 {
 			perSlot = "-"
 		}
-		cells := []string{w.Label, result.Count(w.OpsPerS), result.Duration(w.P50), result.Duration(w.P99), w.slots(), ballots, perSlot}
+		l := result.Latency{P50: w.P50, P99: w.P99}
+		if w.Run != nil && w.Run.Unanswered("response") > 0 {
+			l = w.Run.Ranked("response")
+		}
+		cells := []string{w.Label, result.Count(w.OpsPerS), result.Duration(l.P50), result.Duration(l.P99), w.slots(), ballots, perSlot}
 		switch r.Scenario {
 		case SplitBrain:
 			t.Head = []string{"", "ops/s", "p50", "p99", "slots", "ballots", "per slot", "minority's slots", "majority's slots", "two leaders seen", "refused", "unavailable"}

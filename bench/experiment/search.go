@@ -303,6 +303,10 @@ func measured(r *result.Result, slos []result.SLO) Measured {
 		Response: r.Latency.Response, Service: r.Latency.Service, Lag: r.Latency.Lag, Busy: r.Validity.Busy,
 		Limit: r.Bottleneck.Text,
 	}
+	if r.Unanswered("response") > 0 {
+		m.RankedResponse = r.Ranked("response")
+		m.RankedService = r.Ranked("service")
+	}
 	met := r.Check(slos)
 	for _, slo := range r.SLOs {
 		if !slo.Met {
@@ -313,6 +317,8 @@ func measured(r *result.Result, slos []result.SLO) Measured {
 	if !m.Met {
 		// Check whether the objectives would have been met without the queueing delay in the generator.
 		sent := *r
+		sent.Throughput.Unsent = 0
+		sent.Throughput.Expired = 0
 		sent.Latency.Response = r.Latency.Service
 		if h := r.Histograms; h != nil && h.Service != "" {
 			sent.Histograms = &result.Histograms{Response: h.Service}
@@ -375,6 +381,17 @@ type Measured struct {
 	Service   result.Latency `json:"service_ns"`
 	Lag       result.Latency `json:"lag_ns"`
 	Repeated  int            `json:"repeated,omitempty"` // the misses on a busy machine that this run replaces
+
+	// These fields are like Response and Service for all operations. They are zero if all were answered.
+	RankedResponse result.Latency `json:"ranked_response_ns,omitzero"`
+	RankedService  result.Latency `json:"ranked_service_ns,omitzero"`
+}
+
+// ranked returns a copy of m whose Response and Service cover the unanswered operations too.
+func (m Measured) ranked() Measured {
+	m.Response = cmp.Or(m.RankedResponse, m.Response)
+	m.Service = cmp.Or(m.RankedService, m.Service)
+	return m
 }
 
 func (p *SearchPoint) met() int     { return p.count(func(m *Measured) bool { return m.Met }) }
@@ -407,8 +424,8 @@ func (p *SearchPoint) count(is func(*Measured) bool) (n int) {
 }
 
 func (m *Measured) words() string {
-	s := fmt.Sprintf("%s ops/s, p50 %s, p99 %s: ", result.Count(m.OpsPerSec), result.Duration(m.Response.P50),
-		result.Duration(m.Response.P99))
+	s := fmt.Sprintf("%s ops/s, p50 %s, p99 %s: ", result.Count(m.OpsPerSec), result.Duration(m.ranked().Response.P50),
+		result.Duration(m.ranked().Response.P99))
 	switch {
 	case m.Met:
 		return s + "met"
@@ -418,9 +435,12 @@ func (m *Measured) words() string {
 	return s + "missed " + strings.Join(m.Missed, ", ")
 }
 
-// Middle returns the run with the median p99.
+// Middle returns a copy of the run with the median p99. Its Response and Service cover the unanswered operations too.
 func (p *SearchPoint) Middle() *Measured {
-	runs := slices.Clone(p.Runs)
+	var runs []Measured
+	for _, m := range p.Runs {
+		runs = append(runs, m.ranked())
+	}
 	slices.SortFunc(runs, func(a, b Measured) int { return cmp.Compare(a.Response.P99, b.Response.P99) })
 	return &runs[(len(runs)-1)/2]
 }

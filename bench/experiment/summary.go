@@ -41,7 +41,7 @@ const (
 )
 
 // never stands for a time that did not end within its run. Unlike result.Never, it sorts after all other times.
-const never = float64(1 << 62)
+const never = float64(result.NoAnswer)
 
 // Unfinished reports whether a value of a Figure stands for a time that did not end within its run. That includes a
 // median that averages such a time with another one.
@@ -90,10 +90,10 @@ func (f Figure) estimate() stats.Estimate {
 func (f Figure) Format(key string) string {
 	metric := metricOf(key)
 	show := func(v float64) string {
-		if Unfinished(v) {
+		if Unfinished(v) && (metric.NeedsFault || metric.Name == "unavailable") {
 			return "not within the run"
 		}
-		return metric.Unit.Format(v)
+		return metric.Unit.Format(min(v, never))
 	}
 	text, lo, hi := show(f.Median), show(f.Lo), show(f.Hi)
 	if lo != hi {

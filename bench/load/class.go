@@ -15,16 +15,21 @@ type Classes map[Class]*hdrhistogram.Histogram
 const classesMax = 128
 
 func (all Classes) of(c Class) *hdrhistogram.Histogram {
-	h := all[c]
-	if h == nil && len(all) >= classesMax {
+	if h := all[c]; h != nil {
+		return h
+	}
+	return all[all.admit(c)]
+}
+
+// admit returns the class that counts c's operations, and adds it if it is new.
+func (all Classes) admit(c Class) Class {
+	if all[c] == nil && len(all) >= classesMax {
 		c.Name = "other"
-		h = all[c]
 	}
-	if h == nil {
-		h = NewHistogram()
-		all[c] = h
+	if all[c] == nil {
+		all[c] = NewHistogram()
 	}
-	return h
+	return c
 }
 
 func (all Classes) pack() map[Class]Packed {
@@ -43,10 +48,11 @@ func (c *Config) Place(client int) int {
 	return c.Places[client%len(c.Places)]
 }
 
-// recordClasses adds a completed submission to r.classes. The caller holds ledgerMu.
-func (r *run) recordClasses(f *submission) {
+// recordClasses adds a submission that has ended to its classes. The caller holds ledgerMu, unless the workers have
+// returned.
+func (r *run) recordClasses(f *submission, acked bool) {
 	place := r.config.Place(f.driver.number)
-	if f.outcome != Done || place == 0 && r.workload == nil {
+	if place == 0 && r.workload == nil {
 		return
 	}
 	from, kinds := f.firstMeasured(r.measure.Load()), f.readCursor()
@@ -62,8 +68,12 @@ func (r *run) recordClasses(f *submission) {
 		if r.open {
 			due = f.intended[i]
 		}
-		if i >= from && (named || place != 0) {
+		switch {
+		case i < from || !named && place == 0:
+		case acked:
 			put(r.classes.of(c), f.done-due, 1)
+		default:
+			r.failedByClass[r.classes.admit(c)]++
 		}
 	}
 }

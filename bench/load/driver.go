@@ -148,8 +148,7 @@ func (d *driver) issueOpen(now int64) int64 {
 			return never
 		}
 		if maxWait := int64(r.config.Patience); maxWait > 0 && d.due.at < now-maxWait {
-			_, expired := d.due.skip(min(now-maxWait, stop), r.measure.Load())
-			d.expired += expired
+			d.expired += d.drop(min(now-maxWait, stop))
 			continue
 		}
 		if d.due.at > now {
@@ -164,14 +163,27 @@ func (d *driver) issueOpen(now int64) int64 {
 	}
 }
 
+// drop skips the operations that are due before until, and returns how many of them are measured.
+func (d *driver) drop(until int64) (measured uint64) {
+	r := d.worker.run
+	for d.due.at < until {
+		due := d.due.at
+		_, n := d.due.skip(min(due+int64(time.Millisecond), until), r.measure.Load())
+		r.recordUnsent(due, n)
+		measured += n
+	}
+	return measured
+}
+
 // giveUp stops the client from issuing operations. In an open loop, it counts the measured operations that remain,
 // including those in lists that wait.
 func (d *driver) giveUp() {
 	if r := d.worker.run; r.open && !d.ended {
-		_, d.unsent = d.due.skip(r.stop.Load(), r.measure.Load())
+		d.unsent = d.drop(r.stop.Load())
 	}
 	for _, to := range d.filling { // each has a list that waits
 		d.unsent += d.worker.rec.measured(to.asked)
+		to.asked.eachDue(func(_ bool, due int64, n int) { d.worker.run.recordUnsent(due, uint64(n)) })
 		d.outstanding -= to.asked.count
 		to.queries, to.asked = nil, nil
 	}

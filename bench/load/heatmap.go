@@ -18,7 +18,8 @@ type Heatmap struct {
 const (
 	cellRead    = 1
 	cellFailed  = 2
-	droppedBits = 17 // leaves 6 bits of the mantissa
+	cellUnsent  = 1 << 31 // such an operation has no kind and no latency, and is in the column in which it was due
+	droppedBits = 17      // leaves 6 bits of the mantissa
 	columnsMax  = 1 << 14
 )
 
@@ -47,6 +48,15 @@ func (h *Heatmap) add(read bool, done, latency int64, n int, acked bool) {
 	h.Cells[key] += uint32(n)
 }
 
+// recordUnsent adds n operations that were never sent to the heatmap.
+func (r *run) recordUnsent(due int64, n uint64) {
+	if h := r.heatmap; h != nil && n > 0 {
+		r.ledgerMu.Lock()
+		defer r.ledgerMu.Unlock()
+		h.Cells[uint64(due/h.Width)<<32|cellFailed|cellUnsent] += uint32(n)
+	}
+}
+
 // merged adds o to h, and returns the sum. Either may be nil.
 func (h *Heatmap) merged(o *Heatmap) *Heatmap {
 	if h == nil || len(h.Cells) == 0 {
@@ -65,6 +75,8 @@ type Phase struct {
 	Acked    uint64                  // operations acknowledged within the period
 	Failed   uint64                  // selected operations that failed or have an unknown outcome
 	Response *hdrhistogram.Histogram // of the other selected operations
+	// Unsent counts the selected operations that were never sent. They have no kind, so reads and writes both count them.
+	Unsent uint64
 }
 
 // Phase returns the writes and the reads of the period [from, to). It selects the operations for which selected, given
@@ -80,6 +92,9 @@ func (h *Heatmap) Phase(from, to int64, selected func(due, done int64) bool) (wr
 		}
 		switch {
 		case !selected(done-latency, done):
+		case key&cellUnsent != 0:
+			both[0].Unsent += uint64(n)
+			both[1].Unsent += uint64(n)
 		case key&cellFailed != 0:
 			p.Failed += uint64(n)
 		default:

@@ -120,6 +120,7 @@ type Share struct {
 	Streams     []Stream
 	Heatmap     *Heatmap
 	Classes     map[Class]Packed
+	ClassFailed map[Class]uint64
 	Ledger      []byte
 	Outstanding float64
 	BacklogPeak uint64
@@ -145,7 +146,8 @@ func (r *Result) Share(cpu time.Duration, cores int) (*Share, error) {
 		Writes: Pack(r.Writes), OwnLag: Pack(r.OwnLag), Lookups: r.Lookups,
 		Timeline: *r.Timeline, Ledger: ledger, Outstanding: r.OutstandingMean, BacklogPeak: r.BacklogPeak,
 		BacklogEnd: r.BacklogEnd, Streams: r.Streams, Heatmap: r.Heatmap, Classes: r.Classes.pack(), Reached: r.Reached,
-		Errors: r.Errors, CPU: cpu, Cores: cores,
+		ClassFailed: r.FailedByClass,
+		Errors:      r.Errors, CPU: cpu, Cores: cores,
 	}, nil
 }
 
@@ -185,6 +187,7 @@ func NewGather(c Config, parts []Part, started time.Time) *Gather {
 		out: &Result{
 			Config: c, Started: started, Response: NewHistogram(), Service: NewHistogram(), Lag: NewHistogram(),
 			Reads: NewHistogram(), Writes: NewHistogram(), OwnLag: NewHistogram(), Classes: Classes{},
+			FailedByClass: map[Class]uint64{},
 		},
 	}
 }
@@ -285,6 +288,7 @@ func (g *Gather) add(i int, s *Share) error {
 	}
 	merge(out.OwnLag, own)
 	for class, p := range s.Classes {
+		out.FailedByClass[out.Classes.admit(class)] += s.ClassFailed[class]
 		if err := p.unpackInto(out.Classes.of(class)); err != nil {
 			return err
 		}

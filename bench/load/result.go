@@ -70,6 +70,8 @@ type Result struct {
 	BacklogPeak     uint64  // peak number of due operations without an outcome, sampled per interval
 	BacklogEnd      uint64  // number of due operations without an outcome when the window ended
 
+	FailedByClass map[Class]uint64 // the part of Failed and Unknown that belongs to each of Classes
+
 	Errors []ErrorCount // the causes of Failed and Unknown, most frequent first
 
 	Generators []Generator // set only if several processes generated the load
@@ -96,6 +98,7 @@ func (r *run) result() *Result {
 		OutstandingMean: r.outstanding.value(), BacklogPeak: max(r.backlogPeak, r.backlogEnd), BacklogEnd: r.backlogEnd,
 	}
 	out.Classes = r.classes
+	out.FailedByClass = r.failedByClass
 	out.Streams = mergeStreams(nil, r.streams, r.measure.Load())
 	if r.heatmap != nil {
 		out.Heatmap = r.heatmap

@@ -50,6 +50,8 @@ type run struct {
 	heatmap  *Heatmap // guarded by ledgerMu; nil without Config.Heatmap
 	classes  Classes  // guarded by ledgerMu
 
+	failedByClass map[Class]uint64 // guarded by ledgerMu
+
 	workload *workload.Workload // nil unless the load has one
 
 	giveUp    atomic.Bool   // set when the wait for operations in flight (Config.Drain) has timed out
@@ -123,6 +125,7 @@ func newRun(c *Config, targets []Target) *run {
 		timeline:   newTimeline(c.Warmup + c.Settle + length + c.Drain), ledger: c.newLedger(),
 		aborted: make(chan struct{}), over: make(chan struct{}), sum: newPhaseStats(),
 		streams: newStreams(c), heatmap: newHeatmap(c), classes: Classes{}, workload: c.newWorkload(),
+		failedByClass: map[Class]uint64{},
 	}
 	r.measureFrom(r.origin)
 	r.sample = newSample(c)

@@ -24,6 +24,7 @@ type Stream struct {
 	Max int64
 
 	AfterRead uint64 // the writes among Ops that continued a read, whose time they include
+	Failed    uint64 // operations that were due in the window, and failed or have an unknown outcome
 
 	Acked, Unanswered Spans // the operations that were acknowledged, and those with another outcome
 }
@@ -115,6 +116,7 @@ func mergeStreams(into, from []Stream, origin int64) []Stream {
 		}
 		s := &into[i]
 		s.Ops += o.Ops
+		s.Failed += o.Failed
 		s.AfterRead += o.AfterRead
 		s.Sum += o.Sum
 		s.Max = max(s.Max, o.Max)
@@ -187,6 +189,9 @@ func (r *run) recordKinds(f *submission, done int64, acked bool) {
 		s := &r.streams[2*pair+kindIndex(read)]
 		if !acked {
 			s.Unanswered.add(Span{done, done, due, due}, limit)
+			if f.isMeasured(due, measure) {
+				s.Failed += uint64(n)
+			}
 			return
 		}
 		s.Acked.add(Span{done, done, due, due}, limit)

@@ -121,7 +121,7 @@ func (w *worker) collect() {
 		f.next = nil
 		w.rec.record(f)
 		w.run.recordKinds(f, f.done, f.outcome == Done)
-		w.run.recordClasses(f)
+		w.run.recordClasses(f, f.outcome == Done)
 		w.historyRecorder.record(f)
 		if !f.query {
 			w.run.ledger.record(f)
@@ -161,6 +161,7 @@ func (w *worker) abandon() {
 			if f.state.CompareAndSwap(inFlight, abandoned) {
 				w.rec.abandoned(f)
 				w.run.recordKinds(f, w.run.now(), false)
+				w.run.recordClasses(f, false)
 				w.historyRecorder.abandoned(f, w.run.now())
 				if !f.query {
 					// Record the writes as unknown. Their keys are known, but their sequence numbers are not, because

@@ -22,6 +22,7 @@ type grid struct {
 	latency, time, rate axis
 	tallest             float64 // the largest share of operations in any bin of any histogram
 	strips              int     // the most histograms that a cell has
+	unanswered          bool    // some phase has unanswered operations, so every histogram leaves room for their bar
 }
 
 // A cell shows all rounds of one combination.
@@ -33,10 +34,12 @@ type cell struct {
 
 // A phase holds the response times of one period, of all rounds together.
 type phase struct {
-	name    string
-	color   int
-	latency result.Latency
-	bars    []hdrhistogram.Bar // without the empty ones
+	name       string
+	color      int
+	latency    result.Latency // of the answered operations
+	ranked     result.Latency // of all operations
+	unanswered int64
+	bars       []hdrhistogram.Bar // without the empty ones
 }
 
 const (
@@ -50,7 +53,8 @@ const gridNote = "Each cell has the histograms of the response times, and below 
 	"second with the fault shaded. All cells share their axes. " + barsNote +
 	" A histogram pools all rounds, and each round has its own line."
 
-const barsNote = "A bar's height is the square root of its share of the operations, so that the tail shows."
+const barsNote = "A bar's height is the square root of its share of the operations, so that the tail shows. " +
+	"Unanswered operations rank last, in a red bar on the right."
 
 // gridOf returns the grid of a sweep, or nil if the record lacks its runs.
 func gridOf(r *experiment.SweepRecord) *grid {
@@ -118,7 +122,8 @@ func (g *grid) fitAxes(cells []*cell) {
 	g.rate = fit(perSecond, false, 0, min(peak, 1.9*usual)) // the burst after one outage would flatten all other lines
 	for _, c := range cells {
 		for _, p := range c.phases {
-			g.tallest = max(g.tallest, slices.Max(g.shares(p)))
+			g.tallest = max(g.tallest, slices.Max(g.shares(p)), p.unansweredShare())
+			g.unanswered = g.unanswered || p.unanswered > 0
 		}
 	}
 }
@@ -127,20 +132,33 @@ func (g *grid) fitAxes(cells []*cell) {
 func (g *grid) shares(p phase) []float64 {
 	all := make([]float64, bins)
 	for _, bar := range p.bars {
-		all[min(int(bins*g.latency.at(float64(bar.From))), bins-1)] += float64(bar.Count) / float64(p.latency.Count)
+		all[min(int(bins*g.latency.at(float64(bar.From))), bins-1)] += float64(bar.Count) / float64(p.ranked.Count)
 	}
 	return all
 }
 
+func (p *phase) unansweredShare() float64 {
+	return float64(p.unanswered) / float64(max(p.ranked.Count, 1))
+}
+
 var phaseNames = []string{"before", "during", "after"}
 
-// poolPhases returns the response times before the first fault, during the faults, and after each of them. Runs
-// without a fault have a single phase, and so have old records.
-func poolPhases(runs []*result.Result) []result.Histogram {
-	var whole, before, during, after []result.Histogram
+// poolPhases returns the response times and the unanswered operations before the first fault, during the faults, and
+// after each of them. Runs without a fault have a single phase, and so have old records.
+func poolPhases(runs []*result.Result) (answered []result.Histogram, unanswered []int64) {
+	const before, during, after, whole = 0, 1, 2, 3
+	var parts [whole + 1][]result.Histogram
+	var counts [whole + 1]int64
+	add := func(to int, p *result.Phase) {
+		parts[to] = append(parts[to], p.Histogram)
+		counts[to] += int64(p.Failed + p.Unsent)
+	}
 	for _, run := range runs {
 		if run.Histograms != nil {
-			whole = append(whole, run.Histograms.Response)
+			parts[whole] = append(parts[whole], run.Histograms.Response)
+		}
+		if run.Histograms != nil || run.Latency.Response.Count == 0 {
+			counts[whole] += run.Unanswered("response")
 		}
 		for i, f := range run.Faults {
 			for _, p := range []*result.Phases{f.Writes, f.Reads} {
@@ -148,17 +166,17 @@ func poolPhases(runs []*result.Result) []result.Histogram {
 					continue
 				}
 				if i == 0 { // the time before a later fault is the time after the previous one
-					before = append(before, p.Before.Histogram)
+					add(before, &p.Before)
 				}
-				during = append(during, p.During.Histogram)
-				after = append(after, p.After.Histogram)
+				add(during, &p.During)
+				add(after, &p.After)
 			}
 		}
 	}
-	if cmp.Or(slices.Concat(before, during, after)...) == "" {
-		return []result.Histogram{pool(whole)}
+	if cmp.Or(slices.Concat(parts[:whole]...)...) == "" {
+		return []result.Histogram{pool(parts[whole])}, counts[whole:]
 	}
-	return []result.Histogram{pool(before), pool(during), pool(after)}
+	return []result.Histogram{pool(parts[before]), pool(parts[during]), pool(parts[after])}, counts[:whole]
 }
 
 // pool returns the sum of the histograms.
@@ -175,19 +193,23 @@ func merged(parts ...result.Histogram) *hdrhistogram.Histogram {
 }
 
 // newPhases returns the phases for a result of poolPhases.
-func newPhases(pooled []result.Histogram) (all []phase) {
+func newPhases(pooled []result.Histogram, unanswered []int64) (all []phase) {
+	if len(unanswered) != len(pooled) { // an old published record
+		unanswered = make([]int64, len(pooled))
+	}
 	if len(pooled) == 1 {
-		return []phase{newPhase("all", 0, pooled[0])}
+		return []phase{newPhase("all", 0, pooled[0], unanswered[0])}
 	}
 	for i, h := range pooled {
-		all = append(all, newPhase(phaseNames[i], i, h))
+		all = append(all, newPhase(phaseNames[i], i, h, unanswered[i]))
 	}
 	return all
 }
 
-func newPhase(name string, color int, h result.Histogram) phase {
+func newPhase(name string, color int, h result.Histogram, unanswered int64) phase {
 	sum := merged(h)
-	p := phase{name: name, color: color, latency: result.FromHistogram(sum)}
+	p := phase{name: name, color: color, latency: result.FromHistogram(sum), unanswered: unanswered}
+	p.ranked = p.latency.Rank(h, unanswered)
 	for _, bar := range sum.Distribution() {
 		if bar.Count > 0 {
 			p.bars = append(p.bars, bar)

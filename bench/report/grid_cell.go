@@ -17,6 +17,8 @@ const (
 	labelHeight = 17.0
 	barsHeight  = 28.0
 	rateHeight  = 60.0
+
+	unansweredWidth = 48.0 // for the bar of the unanswered operations, and their share
 )
 
 var cellStyle = fmt.Sprintf("svg text.small{font-size:%gpx}\n", cellFont)
@@ -44,37 +46,56 @@ func (g *grid) drawHistograms(b *strings.Builder, c *cell) float64 {
 		g.drawHistogram(b, p, y, bars)
 		y += labelHeight + bars
 	}
-	drawCellTicks(b, g.latency, 4, y)
+	drawCellTicks(b, g.latency, 4, g.barsRight(), y)
 	return y
 }
 
+// barsRight returns the x at which the axis of the histograms ends.
+func (g *grid) barsRight() float64 {
+	if g.unanswered {
+		return cellRight - unansweredWidth
+	}
+	return cellRight
+}
+
 func (g *grid) drawHistogram(b *strings.Builder, p phase, top, height float64) {
-	const left, binWidth = 4, (cellRight - 4) / bins
+	const left = 4
+	right := g.barsRight()
+	binWidth := (right - left) / bins
+	tall := func(share float64) float64 {
+		return max(height*math.Sqrt(share/g.tallest), 1.5) // a single slow operation stays visible
+	}
 	figures := "none recorded"
-	if p.bars != nil {
-		figures = "p50 " + result.Duration(p.latency.P50) + ", p99 " + result.Duration(p.latency.P99)
+	if p.ranked.Count > 0 {
+		figures = "p50 " + result.Duration(p.ranked.P50) + ", p99 " + result.Duration(p.ranked.P99)
 	}
 	drawText(b, "small name", "start", left, top+labelHeight-3, p.name)
 	drawText(b, "small", "end", cellRight, top+labelHeight-3, figures)
 	bottom := top + labelHeight + height
 	for _, t := range g.latency.ticks(4) {
 		if t.label != "" {
-			fmt.Fprintf(b, `<path class="grid" d="M%s %gv-%g"/>`, num(cellX(g.latency, left, t.value)), bottom, height)
+			fmt.Fprintf(b, `<path class="grid" d="M%s %gv-%g"/>`, num(cellX(g.latency, left, right, t.value)), bottom, height)
 		}
 	}
-	fmt.Fprintf(b, `<path class="grid" d="M%d %gH%g"/><path class="bar s%d" d="`, left, bottom, cellRight, p.color)
+	fmt.Fprintf(b, `<path class="grid" d="M%d %gH%g"/><path class="bar s%d" d="`, left, bottom, right, p.color)
 	for i, share := range g.shares(p) {
 		if share > 0 {
-			tall := max(height*math.Sqrt(share/g.tallest), 1.5) // a single slow operation stays visible
-			fmt.Fprintf(b, "M%s %gv-%sh%sV%gz", num(left+float64(i)*binWidth), bottom, num(tall), num(binWidth-0.7), bottom)
+			fmt.Fprintf(b, "M%s %gv-%sh%sV%gz", num(left+float64(i)*binWidth), bottom, num(tall(share)), num(binWidth-0.7),
+				bottom)
 		}
 	}
 	b.WriteString(`"/>`)
+	if share := p.unansweredShare(); share > 0 {
+		fmt.Fprintf(b, `<path class="bar band" d="M%g %gv-%sh-7V%gz"><title>no answer: %s operations</title></path>`,
+			cellRight, bottom, num(tall(share)), bottom, result.Count(float64(p.unanswered)))
+		short := strings.NewReplacer("under ", "<", "over ", ">").Replace(result.Percent(share))
+		drawText(b, "small", "end", cellRight-9, bottom-2, short)
+	}
 }
 
 func (g *grid) drawRate(b *strings.Builder, runs []*result.Result, top float64) {
 	bottom := top + rateHeight
-	x := func(v float64) float64 { return cellX(g.time, cellLeft, v) }
+	x := func(v float64) float64 { return cellX(g.time, cellLeft, cellRight, v) }
 	y := func(v float64) float64 { return bottom - rateHeight*g.rate.at(v) }
 	for _, v := range []float64{0, g.rate.max / 2, g.rate.max} {
 		fmt.Fprintf(b, `<path class="grid" d="M%g %sH%g"/>`, cellLeft, num(y(v)), cellRight)
@@ -105,17 +126,17 @@ func (g *grid) drawRate(b *strings.Builder, runs []*result.Result, top float64) 
 	if peak > g.rate.max {
 		drawText(b, "small", "end", cellRight, top-4, "peaks at "+perSecond.short(peak))
 	}
-	drawCellTicks(b, g.time, cellLeft, bottom)
+	drawCellTicks(b, g.time, cellLeft, cellRight, bottom)
 }
 
-func cellX(a axis, left, v float64) float64 { return left + a.at(v)*(cellRight-left) }
+func cellX(a axis, left, right, v float64) float64 { return left + a.at(v)*(right-left) }
 
 // drawCellTicks draws a horizontal axis at y, with the labels that have room.
-func drawCellTicks(b *strings.Builder, a axis, left, y float64) {
-	fmt.Fprintf(b, `<path class="axis" d="M%g %gH%g"/>`, left, y, cellRight)
+func drawCellTicks(b *strings.Builder, a axis, left, right, y float64) {
+	fmt.Fprintf(b, `<path class="axis" d="M%g %gH%g"/>`, left, y, right)
 	free := 0.0
 	for _, t := range a.ticks(5) {
-		x, half := cellX(a, left, t.value), textWidth(t.label)*cellFont/fontSize/2
+		x, half := cellX(a, left, right, t.value), textWidth(t.label)*cellFont/fontSize/2
 		center := min(max(x, half), cellWidth-half)
 		if t.label != "" && center-half >= free {
 			fmt.Fprintf(b, `<path class="axis" d="M%s %gv3"/>`, num(x), y)

@@ -52,6 +52,9 @@ func comments(b *strings.Builder, r *result.Result) {
 	for i := range r.Safety.Unread {
 		line("not read back: " + r.Safety.Unread[i].String())
 	}
+	if n := r.Unanswered("response"); n > 0 {
+		line(fmt.Sprintf("not included: %d operations without an answer, which rank after all of these", n))
+	}
 	for _, reason := range r.Validity.Reasons {
 		line("INVALID, do not use these numbers: " + reason)
 	}

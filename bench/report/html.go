@@ -186,7 +186,7 @@ func keyFigures(r *result.Result) []figure {
 	if r.Voided {
 		return nil
 	}
-	p, l := &r.Throughput, &r.Latency.Response
+	p, l := &r.Throughput, r.Ranked("response")
 	all := []figure{
 		{"throughput", result.Count(p.OpsPerSec), "ops/s",
 			fmt.Sprintf("%s failed, %s unknown", result.Count(float64(p.Failed)), result.Count(float64(p.Unknown)))},
@@ -204,6 +204,9 @@ func keyFigures(r *result.Result) []figure {
 }
 
 func duration(name string, d int64) figure {
+	if d == result.NoAnswer {
+		return figure{name, result.Duration(d), "", "response"}
+	}
 	value, unit, _ := strings.Cut(result.Duration(d), " ")
 	return figure{name, value, unit, "response"}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
 )
 
@@ -30,9 +31,32 @@ func curve(h *hdrhistogram.Histogram) []point {
 	return append(out, point{max(n, 1), float64(h.Max())})
 }
 
-// curveOf returns the percentile curve of a series. For an old record without histograms, it uses the few percentiles
-// in the summary.
+// curveOf returns the percentile curve of a series. It ends with the unanswered operations.
 func curveOf(r *result.Result, series string) []point {
+	points := answeredCurve(r, series)
+	unanswered := float64(r.Unanswered(series))
+	if unanswered <= 0 {
+		return points
+	}
+	answered := float64(r.LatencyOf(series).Count)
+	all := answered + unanswered
+	for i, p := range points {
+		points[i].x = all / (answered/p.x + unanswered)
+	}
+	return append(points, point{all / unanswered, noAnswer}, point{all, noAnswer})
+}
+
+// noAnswer is the y of an unanswered operation. A chart draws it at its top edge.
+const noAnswer = float64(result.NoAnswer)
+
+// hasUnanswered reports whether a line reaches noAnswer.
+func hasUnanswered(l line) bool {
+	return slices.ContainsFunc(l.points, func(p point) bool { return experiment.Unfinished(p.y) })
+}
+
+// answeredCurve returns the percentile curve of the acknowledged operations. For an old record without histograms, it
+// uses the few percentiles in the summary.
+func answeredCurve(r *result.Result, series string) []point {
 	if h, err := r.Distribution(series); err == nil && h != nil {
 		return curve(h)
 	}
@@ -51,16 +75,19 @@ func extent(lines []line, positive bool) (xMax, low, high float64) {
 	for _, l := range lines {
 		for _, p := range l.points {
 			xMax = max(xMax, p.x)
-			if math.IsNaN(p.y) || positive && p.y <= 0 {
+			if math.IsNaN(p.y) || experiment.Unfinished(p.y) || positive && p.y <= 0 {
 				continue
 			}
 			low, high = min(low, p.y), max(high, p.y)
 		}
 		for _, e := range l.errors {
-			if e.lo < e.hi && !math.IsInf(e.hi, 0) && e.lo > 0 {
+			if e.lo < e.hi && !experiment.Unfinished(e.hi) && e.lo > 0 {
 				low, high = min(low, e.lo), max(high, e.hi)
 			}
 		}
+	}
+	if slices.ContainsFunc(lines, hasUnanswered) {
+		high *= 2 // keeps the other points off the top edge
 	}
 	return xMax, low, high
 }
@@ -145,11 +172,11 @@ func latencies(runs []Run) *chart {
 	for i, run := range runs {
 		for k, q := range []struct {
 			name string
-			of   func(*result.Interval) int64
+			of   func(result.Latency) int64
 		}{
-			{"p50", func(v *result.Interval) int64 { return v.P50 }},
-			{"p99", func(v *result.Interval) int64 { return v.P99 }},
-			{"max", func(v *result.Interval) int64 { return v.Max }},
+			{"p50", func(v result.Latency) int64 { return v.P50 }},
+			{"p99", func(v result.Latency) int64 { return v.P99 }},
+			{"max", func(v result.Latency) int64 { return v.Max }},
 		} {
 			if len(runs) > 1 && q.name == "max" || len(runs) > detailedRuns && q.name == "p50" {
 				continue
@@ -161,8 +188,8 @@ func latencies(runs []Run) *chart {
 			for j := range run.Result.Intervals {
 				v := &run.Result.Intervals[j]
 				p := point{float64(v.Start) + float64(v.Length)/2, math.NaN()}
-				if v.Ops > 0 {
-					p.y = float64(max(q.of(v), 1))
+				if all := v.Ranked(); all.Count > 0 {
+					p.y = float64(max(q.of(all), 1))
 				}
 				l.points = append(l.points, p)
 			}

@@ -66,6 +66,8 @@ type PublishedRecord struct {
 	Histograms []result.Histogram `json:"histograms"` // the response times of all rounds together
 	// Phases holds each summary's response times before, during and after its faults. A summary without a fault has none.
 	Phases [][]result.Histogram `json:"phases,omitempty"`
+	// Unanswered counts the operations that each of a summary's Phases leaves out, or else its one histogram.
+	Unanswered [][]int64 `json:"unanswered,omitempty"`
 }
 
 // ReadPublished reads the published set in dir. It returns nil if dir has no experiments.txt.
@@ -193,7 +195,9 @@ func Compact(sweep *experiment.SweepRecord, runs fs.FS, flags []string) (*Publis
 		}
 		r.Histograms = append(r.Histograms, result.NewHistogram(all))
 		r.Phases = append(r.Phases, nil)
-		if phases := poolPhases(shown); len(phases) > 1 {
+		phases, unanswered := poolPhases(shown)
+		r.Unanswered = append(r.Unanswered, unanswered)
+		if len(phases) > 1 {
 			r.Phases[i] = phases
 		}
 	}

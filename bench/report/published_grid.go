@@ -16,7 +16,7 @@ const (
 	gridTitle = "What does a failed leader cost?"
 	gridWords = "The load is 500 writes per second. Each fault lasts 6 s, and a slow leader has 20 ms added to its links. " +
 		"The histograms pool the response times of all rounds. " + barsNote + " The outage is the longest time " +
-		"without an acknowledged write, or the time until the first new write succeeded if that is longer. It is the " +
+		"without an acknowledged write that began during the fault, counted from the fault at the earliest. It is the " +
 		"median of the rounds. A `*` marks a figure with a disturbed round."
 )
 
@@ -32,7 +32,11 @@ func gridPicture(r *PublishedRecord, where string, plots map[string]string) stri
 		size, fault, _ := strings.Cut(labelOf(&s), ", ")
 		places = append(places, experiment.Summary{
 			Settings: []experiment.Setting{{Name: "nodes", Value: size}, {Name: "fault", Value: fault}}})
-		cells = append(cells, &cell{summary: s, phases: newPhases(r.histogramsOf(i))})
+		var unanswered []int64
+		if i < len(r.Unanswered) {
+			unanswered = r.Unanswered[i]
+		}
+		cells = append(cells, &cell{summary: s, phases: newPhases(r.histogramsOf(i), unanswered)})
 	}
 	if !slices.ContainsFunc(cells, func(c *cell) bool { return c.phases[0].bars != nil }) {
 		return ""
@@ -124,8 +128,9 @@ func (p *Published) gridBlock() string {
 		return "\n" + notRecorded
 	}
 	picture := gridPicture(e.Record, "results", map[string]string{})
-	return fmt.Sprintf("\n%s%s\n%s [BENCHMARKS.md](BENCHMARKS.md#%s) has the intervals, the machine and the commit.\n\n",
-		sweepCommand(e.Record.Flags), picture, gridWords, anchorOf(gridTitle))
+	return fmt.Sprintf("\n%s%s\n[BENCHMARKS.md](BENCHMARKS.md#%s) explains the histograms, and has the intervals, the "+
+		"machine and the commit.\n\n",
+		sweepCommand(e.Record.Flags), picture, anchorOf(gridTitle))
 }
 
 // anchorOf returns the fragment that links to a Markdown heading.

@@ -145,7 +145,7 @@ func (g *sweepLayout) chart(all []experiment.Summary, f result.Metric) *chart {
 		l, shift := &c.lines[place[1]], 0.05*(float64(place[1])-float64(len(g.lines)-1)/2)
 		p := point{float64(place[0]) + shift, math.NaN()}
 		v, ok := plotted(f, &all[i])
-		if ok {
+		if ok || f.IsPercentile() && experiment.Unfinished(v.Median) {
 			p.y = v.Median
 		}
 		l.points, l.errors = append(l.points, p), append(l.errors, interval{v.Lo, v.Hi})

@@ -20,6 +20,9 @@ type Class struct {
 	Name     string  `json:"name"`
 	Place    int     `json:"place,omitempty"`
 	Response Latency `json:"response_ns"`
+	// Failed includes the operations with an unknown outcome. Histogram is what Response summarizes, if Failed is not 0.
+	Failed    uint64    `json:"failed,omitempty"`
+	Histogram Histogram `json:"histogram,omitempty"`
 }
 
 // Label names the class in a report.
@@ -32,7 +35,11 @@ func (c *Class) Label() string {
 
 func classesOf(l *load.Result) (all []Class) {
 	for c, h := range l.Classes {
-		all = append(all, Class{c.Name, c.Place, FromHistogram(h)})
+		class := Class{Name: c.Name, Place: c.Place, Response: FromHistogram(h), Failed: l.FailedByClass[c]}
+		if class.Failed > 0 {
+			class.Histogram = NewHistogram(h)
+		}
+		all = append(all, class)
 	}
 	slices.SortFunc(all, func(a, b Class) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Place, b.Place)) })
 	return all
@@ -41,7 +48,7 @@ func classesOf(l *load.Result) (all []Class) {
 func (r *Result) classes(p *table.Page) {
 	name, t := "BY OPERATION", table.Table{Head: latencyHead}
 	for _, c := range r.Classes {
-		t.Add(latencyRow(c.Label(), c.Response)...)
+		t.Add(latencyRow(c.Label(), c.Ranked())...)
 		if c.Place != 0 {
 			name = "BY PLACE"
 		}

@@ -139,6 +139,9 @@ func numbersAt(v reflect.Value, fields [][]int) (all []float64) {
 			all = append(all, numbersAt(item, fields)...)
 		}
 	case reflect.Struct:
+		if ranked := withRanks(v.Interface()); ranked != nil {
+			v = reflect.ValueOf(ranked)
+		}
 		field, _ := v.FieldByIndexErr(fields[0]) // invalid if an embedded pointer is nil
 		return numbersAt(field, fields[1:])
 	default:

@@ -3,10 +3,13 @@ package result
 import "github.com/paxbench/paxbench/internal/base/units"
 
 // Duration formats nanoseconds with three significant digits and a unit, as in "987 ns", "12.3 µs" or "2.00 s". It uses
-// minutes from 10 minutes up, and formats Never as "never".
+// minutes from 10 minutes up, and formats Never as "never" and NoAnswer as "no answer".
 func Duration(nanos int64) string {
 	if nanos == Never {
 		return "never"
+	}
+	if nanos >= NoAnswer/2 { // a median can average it with another time
+		return "no answer"
 	}
 	return units.Duration(nanos)
 }

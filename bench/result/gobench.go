@@ -140,7 +140,7 @@ func (r *Result) benchValues() []benchValue {
 	}
 	add(p.OpsPerSec, "ops/s")
 	for _, name := range Series {
-		l := r.LatencyOf(name)
+		l := r.Ranked(name)
 		if l.Count == 0 {
 			continue
 		}

@@ -94,7 +94,7 @@ func noMetric(name string) string {
 }
 
 // Of returns the figure of a run, and reports whether the run measured it. A time that did not end within the run is
-// math.MaxInt64. A run that violated safety has no figures.
+// math.MaxInt64, and a latency can be NoAnswer. A run that violated safety has no figures.
 func (m Metric) Of(r *Result) (v float64, ok bool) {
 	if m.value == nil || r.Violates() {
 		return 0, false
@@ -112,7 +112,8 @@ func (m Metric) IsPercentile() bool { return m.samples > 0 }
 // Shortfall returns the factor by which r must be longer to have enough operations for a percentile. It is at most 1
 // if r has enough or none at all, and for other metrics.
 func (m Metric) Shortfall(r *Result) float64 {
-	if n := r.LatencyOf(r.seriesFor(m.series)).Count; n > 0 {
+	series := r.seriesFor(m.series)
+	if n := r.LatencyOf(series).Count + r.Unanswered(series); n > 0 {
 		return m.samples / float64(n)
 	}
 	return 0
@@ -164,10 +165,10 @@ func latency(name string) *Metric {
 	}
 	m.value = func(r *Result) (float64, string) {
 		series := r.seriesFor(series)
-		l := r.LatencyOf(series)
+		l := r.Ranked(series)
 		switch {
 		case statistic == "count":
-			return float64(l.Count), ""
+			return float64(r.LatencyOf(series).Count), ""
 		case l == Latency{}:
 			return 0, "the run has no " + series
 		case statistic == "mean":
@@ -177,10 +178,10 @@ func latency(name string) *Metric {
 			return float64(v), ""
 		}
 		h, err := r.Distribution(series)
-		if h == nil || err != nil {
+		if h == nil && r.LatencyOf(series).Count > 0 || err != nil {
 			return 0, "the record has no histogram"
 		}
-		return float64(h.ValueAtQuantile(q)), ""
+		return float64(quantile(h, q, r.Unanswered(series))), ""
 	}
 	return m
 }

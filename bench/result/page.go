@@ -189,11 +189,15 @@ func (r *Result) latencies(p *table.Page) {
 	}
 	t := table.Table{Head: latencyHead}
 	for _, name := range Series {
-		if l := r.LatencyOf(name); l.Count > 0 {
+		if l := r.Ranked(name); l.Count > 0 {
 			t.Add(latencyRow(name, l)...)
 		}
 	}
-	p.Add("LATENCY", "of acknowledged operations; "+note, t)
+	of := "of acknowledged operations; "
+	if r.Unanswered("response") > 0 {
+		of = "unanswered operations rank last; "
+	}
+	p.Add("LATENCY", of+note, t)
 }
 
 // faults adds the tables that show the effects of each fault. Lost writes cannot be attributed to one fault, because
@@ -219,7 +223,7 @@ func (r *Result) faults(p *table.Page) {
 		}
 		cost.Add(row[0], back, Count(float64(f.Failed)), Count(float64(f.Unknown)), lost, Duration(f.ExtraLatency), share)
 	}
-	p.Add("FAULTS", "outage: the longest time without an acknowledgement; unavailable: until the first new one", did)
+	p.Add("FAULTS", "outage: the longest gap that began during the fault; unavailable: until a new acknowledgement", did)
 	p.Add("COST OF THE FAULTS", "operations during each fault; extra latency: their total waiting time above the usual", cost)
 	if notes := r.faultNotes(); notes != nil {
 		p.Parts[len(p.Parts)-1].Text = notes

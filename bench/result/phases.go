@@ -22,6 +22,8 @@ type Phase struct {
 	Response  Latency `json:"response_ns"`
 	// Histogram is the distribution that Response summarizes. It is empty in old records.
 	Histogram Histogram `json:"histogram,omitempty"`
+	// Unsent counts the operations that were due in the period but never sent, divided between the kinds like the load.
+	Unsent uint64 `json:"unsent,omitempty"`
 }
 
 // EachPhase calls fn for each phase of the writes, and then of the reads, if the record has them.
@@ -44,12 +46,13 @@ func (f *Fault) setPhases(l *load.Result, since, repaired, until int64) {
 	}
 	var writes, reads Phases
 	measure := func(from, to int64, selected func(due, done int64) bool) (Phase, Phase) {
-		convert := func(p load.Phase) Phase {
+		convert := func(p load.Phase, unsent uint64) Phase {
 			return Phase{float64(p.Acked) / float64(max(to-from, 1)) * 1e9, p.Failed, FromHistogram(p.Response),
-				NewHistogram(p.Response)}
+				NewHistogram(p.Response), unsent}
 		}
 		w, r := l.Heatmap.Phase(from, to, selected)
-		return convert(w), convert(r)
+		unsentReads := readsAmong(r.Unsent, l.Config.Reads, FromHistogram(l.Reads), FromHistogram(l.Writes))
+		return convert(w, w.Unsent-unsentReads), convert(r, unsentReads)
 	}
 	next := until
 	if until >= int64(l.Window) {
@@ -71,13 +74,14 @@ func (f *Fault) setPhases(l *load.Result, since, repaired, until int64) {
 func (r *Result) phases(p *table.Page) {
 	for i := range r.Faults {
 		f := &r.Faults[i]
-		t := table.Table{Head: append(latencyHead[:len(latencyHead):len(latencyHead)], "per second", "failed")}
+		t := table.Table{Head: append(latencyHead[:len(latencyHead):len(latencyHead)], "per second", "unanswered")}
 		f.EachPhase(func(name string, v *Phase) {
-			row := latencyRow(name, v.Response)
-			for k := 1; v.Response.Count == 0 && k < len(row)-1; k++ {
+			all := v.Ranked()
+			row := latencyRow(name, all)
+			for k := 1; all.Count == 0 && k < len(row)-1; k++ {
 				row[k] = "-"
 			}
-			t.Add(append(row, Count(v.OpsPerSec), Count(float64(v.Failed)))...)
+			t.Add(append(row, Count(v.OpsPerSec), Count(float64(v.Failed+v.Unsent)))...)
 		})
 		p.Add("AROUND THE FAULT", r.faultRow(f)[0]+" at "+Duration(f.At), t)
 	}

@@ -234,6 +234,10 @@ type Throughput struct {
 	Window    int64   `json:"window_ns"`
 	Drained   uint64  `json:"drained,omitempty"` // operations acknowledged after the window
 
+	// FailedReads and FailedWrites divide Failed + Unknown by kind. Both are 0 without Result.Streams, and in old records.
+	FailedReads  uint64 `json:"failed_reads,omitempty"`
+	FailedWrites uint64 `json:"failed_writes,omitempty"`
+
 	// LongestGap is the longest time within the window without an acknowledgement. It is 0 if it was not recorded.
 	// GapOf names the operations that waited, such as "writes of group 2". It is empty if the gap concerned all.
 	LongestGap int64  `json:"longest_gap_ns,omitempty"`

@@ -59,11 +59,11 @@ func (r *Result) Refutes(slos []SLO) bool {
 }
 
 // latencyFor returns the latencies that an objective bounds, or zeros if it bounds another figure.
-func (r *Result) latencyFor(s SLO) Latency { return r.LatencyOf(r.seriesFor(s.metric.series)) }
+func (r *Result) latencyFor(s SLO) Latency { return r.Ranked(r.seriesFor(s.metric.series)) }
 
 // seriesFor returns the series that holds the named latencies. Without reads, the writes have no series of their own.
 func (r *Result) seriesFor(name string) string {
-	if name == "writes" && r.Config.Reads == 0 && r.Latency.Reads == nil {
+	if name == "writes" && r.Config.Reads == 0 && r.Latency.Reads == nil && r.Throughput.FailedReads == 0 {
 		return "response"
 	}
 	return name

@@ -22,6 +22,7 @@ type Stream struct {
 
 	Place     int    `json:"place,omitempty"`      // the node beside which the clients were placed
 	AfterRead uint64 `json:"after_read,omitempty"` // writes that continued a read, whose time they include
+	Failed    uint64 `json:"failed,omitempty"`     // including those with an unknown outcome
 }
 
 func atPlace(place int) string {
@@ -87,7 +88,12 @@ func (r *Result) setStreams(l *load.Result) {
 	for _, t := range timelinesOf(l) {
 		stall, gap := longest(t.stalls, 0, int64(l.Window))
 		r.Streams = append(r.Streams, Stream{kindOf(t.Stream), int(t.Group), t.Ops, int64(t.Sum / float64(max(t.Ops, 1))),
-			t.Max, gap, t.Place, t.AfterRead})
+			t.Max, gap, t.Place, t.AfterRead, t.Failed})
+		if t.Reads {
+			r.Throughput.FailedReads += t.Failed
+		} else {
+			r.Throughput.FailedWrites += t.Failed
+		}
 		if gap > r.Throughput.LongestGap {
 			r.Throughput.LongestGap = gap
 			r.Throughput.GapAt = stall.Begin
@@ -143,6 +149,9 @@ func (r *Result) groups(p *table.Page) {
 		return
 	}
 	all, words := slices.Clone(r.Streams), "response times"
+	for i, s := range all {
+		all[i] = s.ranked()
+	}
 	if len(all) > streamsShown {
 		slices.SortStableFunc(all, func(a, b Stream) int { return cmp.Compare(b.Mean, a.Mean) })
 		all = all[:streamsShown]

@@ -16,7 +16,7 @@ func (r *Result) headline(p *table.Page) {
 	if r.Voided {
 		return
 	}
-	t, l := &r.Throughput, &r.Latency.Response
+	t, l := &r.Throughput, r.Ranked("response")
 	p.Say("RATE", "%s operations/s; %s failed, %s with unknown outcome", Count(t.OpsPerSec), Count(float64(t.Failed)),
 		Count(float64(t.Unknown)))
 	if l.Count > 0 {
@@ -52,18 +52,24 @@ func (r *Result) histogram(p *table.Page) {
 		}
 	}
 	t := table.Table{Head: []string{"up to", "count", "cumulative", ""}, Left: map[int]bool{3: true}, Drawn: map[int]bool{3: true}}
+	unanswered := r.Unanswered("response")
+	tallest := max(slices.Max(counts[:]), unanswered)
 	var below int64
-	for i, n := range counts {
-		if below == h.TotalCount() {
-			break
-		}
+	add := func(label string, n int64) {
 		below += n
-		bar := strings.Repeat("■", min(max(int(width*float64(n)/float64(slices.Max(counts[:]))), 0), width))
+		bar := strings.Repeat("■", min(max(int(width*float64(n)/float64(tallest)), 0), width))
 		if bar == "" && n > 0 {
 			bar = "·"
 		}
-		t.Add(Duration(int64(lowest*math.Exp(step*float64(i+1)))), Count(float64(n)),
-			percent(float64(below)/float64(h.TotalCount())), bar)
+		t.Add(label, Count(float64(n)), percent(float64(below)/float64(h.TotalCount()+unanswered)), bar)
+	}
+	for i, n := range counts {
+		if below < h.TotalCount() {
+			add(Duration(int64(lowest*math.Exp(step*float64(i+1)))), n)
+		}
+	}
+	if unanswered > 0 {
+		add(Duration(NoAnswer), unanswered)
 	}
 	p.Add("HISTOGRAM", "of the response times", t)
 }

@@ -21,9 +21,13 @@ const (
 // tail returns the value of Result.Tail.
 func (d *diagnosis) tail() Bottleneck {
 	for _, kind := range []string{"write", "read"} {
-		l := d.r.LatencyOf(kind + "s")
-		if kind == "write" && d.r.Latency.Reads == nil {
-			l = d.r.Latency.Response
+		series := d.r.seriesFor(kind + "s")
+		l := d.r.Ranked(series)
+		if l.P99 == NoAnswer {
+			b := cmp.Or(d.tailInFault(kind, l), Bottleneck{Limit: LimitUnclear, Text: "THROUGHPUT lists their outcomes"})
+			b.Kind = kind
+			b.Text = fmt.Sprintf("%s of the %ss got no answer: %s", shareOf(d.r.Unanswered(series), l.Count), kind, b.Text)
+			return b
 		}
 		if l.Count < 100 || l.P50 == 0 || l.P99 < longTail*l.P50 {
 			continue
@@ -48,9 +52,9 @@ func (d *diagnosis) tailInFault(kind string, all Latency) Bottleneck {
 		if p == nil {
 			continue
 		}
-		l := p.During.Response
+		l := p.During.Ranked()
 		switch bound := all.P99 / 2; {
-		case max(p.Before.Response.P99, p.After.Response.P50) >= bound: // it was as slow without the fault
+		case max(p.Before.Ranked().P99, p.After.Ranked().P50) >= bound: // it was as slow without the fault
 		case l.P50 >= bound:
 			slow += 0.5 * float64(l.Count)
 		case l.P90 >= bound:

@@ -193,7 +193,7 @@ func (m *measurement) overwrite(c *filledCluster, round int) error {
 	p := pointOf(Load{Outstanding: filledCalls}, run)
 	c.Writes = append(c.Writes, FilledWrites{p, run.Throughput.Ops, run.Throughput.LongestGap})
 	m.lab.Log("round %d/%d, %s: %s writes/s, p99 %s", round, m.Rounds, c.System, result.Count(p.OpsPerSec),
-		result.Duration(p.P99))
+		result.Duration(p.p99()))
 	return nil
 }
 

@@ -24,7 +24,7 @@ var filledRows = []struct {
 	{"writes/s over all rounds", experiment.FigureOps, func(f *Filled, add addSample) { add(f.overall()) }},
 	{"p99 of writes", experiment.FigureP99, func(f *Filled, add addSample) {
 		for _, w := range f.Writes {
-			add(float64(w.P99), w.Invalid)
+			add(float64(w.p99()), w.Invalid)
 		}
 	}},
 	{"longest time without a write", experiment.FigureGap, func(f *Filled, add addSample) {

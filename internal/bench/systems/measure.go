@@ -193,7 +193,12 @@ func pointOf(l Load, run *result.Result) Point {
 		run.Validity.Add(reason.OperationsFailed.New("%d operations failed or have an unknown outcome", n))
 	}
 	why := gravest(&run.Validity)
-	return Point{l, t.OpsPerSec, run.Latency.Response.P50, run.Latency.Response.P99, why.Text, why.Code, run.Link}
+	p := Point{Load: l, OpsPerSec: t.OpsPerSec, P50: run.Latency.Response.P50, P99: run.Latency.Response.P99,
+		Invalid: why.Text, Code: why.Code, Link: run.Link}
+	if run.Unanswered("response") > 0 {
+		p.Ranked = run.Ranked("response")
+	}
+	return p
 }
 
 // lengthNeeded estimates how long a slice like run must be. It needs 100 samples to be valid. It must also outlast

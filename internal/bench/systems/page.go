@@ -167,7 +167,7 @@ var (
 // Long returns the figure LongColumns[i] of a system's long run.
 func (r *Record) Long(system string, i int) (c Cell) {
 	for _, l := range r.LongRuns {
-		if v := []float64{l.OpsPerSec, l.WorstSecond, float64(l.P99), float64(l.LongestGap)}[i]; l.System == system {
+		if v := []float64{l.OpsPerSec, l.WorstSecond, float64(l.p99()), float64(l.LongestGap)}[i]; l.System == system {
 			c.add(&l.Trial, max(v, math.SmallestNonzeroFloat64), l.Invalid != "") // 0 is a figure here
 		}
 	}

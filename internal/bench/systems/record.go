@@ -105,7 +105,12 @@ type Point struct {
 	Invalid   string       `json:"invalid,omitempty"`
 	Code      reason.Code  `json:"code,omitempty"`         // the code of Invalid; empty in old records
 	Link      *result.Link `json:"busiest_link,omitempty"` // nil unless the network was shaped
+	// Ranked covers the unanswered operations too, unlike P50 and P99. It is zero if there were none.
+	Ranked result.Latency `json:"ranked_response_ns,omitzero"`
 }
+
+func (p *Point) p50() int64 { return cmp.Or(p.Ranked.P50, p.P50) }
+func (p *Point) p99() int64 { return cmp.Or(p.Ranked.P99, p.P99) }
 
 // Outage is one run with one fault.
 type Outage struct {
@@ -313,8 +318,8 @@ func (r *Record) Latency(system string, l Load) (rate, p50, p99 Cell) {
 		}
 		p := c.at(l)
 		rate.add(&c.Trial, p.OpsPerSec, p.Invalid != "")
-		p50.add(&c.Trial, float64(p.P50), p.Invalid != "")
-		p99.add(&c.Trial, float64(p.P99), p.Invalid != "")
+		p50.add(&c.Trial, float64(p.p50()), p.Invalid != "")
+		p99.add(&c.Trial, float64(p.p99()), p.Invalid != "")
 	}
 	return rate.summarized(), p50.summarized(), p99.summarized()
 }

@@ -102,7 +102,7 @@ func (a *app) runTrend(c *trendConfig, paths []string) error {
 			}
 			for _, run := range some {
 				run.Intervals = nil // thousands of records must fit in memory
-				if c.figures == nil {
+				if c.figures == nil && run.Unanswered("response") == 0 {
 					run.Histograms, run.Nodes = nil, nil
 				}
 				runs = append(runs, compare.TrendRun{Name: name, Result: run})

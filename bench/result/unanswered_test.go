@@ -1,0 +1,80 @@
+package result
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/paxbench/paxbench/bench/load"
+)
+
+// answered returns a run whose n acknowledged operations took 1, 2, ... n nanoseconds.
+func answered(n int64) *Result {
+	h := load.NewHistogram()
+	for i := range n {
+		_ = h.RecordValue(i + 1)
+	}
+	return &Result{Latency: Latencies{Response: FromHistogram(h), Service: FromHistogram(h)},
+		Histograms: &Histograms{Response: NewHistogram(h)}}
+}
+
+// TestUnansweredRankLast checks that no way of losing an operation improves a percentile, and that a failure counts
+// only against its own kind.
+func TestUnansweredRankLast(t *testing.T) {
+	for _, c := range []struct {
+		acked  int64
+		lost   Throughput
+		reads  float64
+		metric string
+		want   int64
+	}{
+		{750, Throughput{}, 0, "p50", 375},
+		{750, Throughput{Failed: 250}, 0, "p50", 500},
+		{750, Throughput{Unknown: 250}, 0, "p75", 750},
+		{750, Throughput{Unsent: 250}, 0, "p76", NoAnswer},
+		{750, Throughput{Expired: 250}, 0, "writes.p90", NoAnswer},
+		{750, Throughput{Expired: 250}, 0, "service.p50", 375},
+		{750, Throughput{Failed: 250}, 0, "count", 750},
+		{999, Throughput{Failed: 1}, 0, "p99.9", 999},
+		{999, Throughput{Failed: 1}, 0, "max", NoAnswer},
+		{999, Throughput{Failed: 1}, 0, "mean", NoAnswer},
+		{0, Throughput{Failed: 1}, 0, "p1", NoAnswer},
+		{750, Throughput{Failed: 250, FailedWrites: 250}, 0.75, "reads.max", 750},
+		{750, Throughput{Failed: 250, FailedWrites: 250}, 0.75, "writes.p50", NoAnswer},
+		{750, Throughput{Unsent: 500}, 0.5, "reads.p50", 500},
+		{750, Throughput{Failed: 100, Unsent: 150}, 0, "faults.writes.during.response_ns.p50", 500},
+		{750, Throughput{Failed: 250}, 0, "faults.writes.during.response_ns.count", 750},
+		{750, Throughput{Failed: 250}, 0, "classes.response_ns.p90", NoAnswer},
+	} {
+		r := answered(c.acked)
+		r.Throughput = c.lost
+		l, h := r.Latency.Response, r.Histograms.Response
+		if r.Config.Reads = c.reads; c.reads > 0 {
+			r.Latency.Reads = &l
+			r.Histograms.Reads = h
+		}
+		during := Phase{Response: l, Histogram: h, Failed: c.lost.Failed, Unsent: c.lost.Unsent}
+		r.Faults = []Fault{{Writes: &Phases{During: during}}}
+		r.Classes = []Class{{Response: l, Histogram: h, Failed: c.lost.Failed}}
+		m, err := ParseMetric(c.metric)
+		if got, ok := m.Of(r); err != nil || !ok || got != float64(c.want) {
+			t.Errorf("%s with %+v: got %v, %t, %v; want %d", c.metric, c.lost, got, ok, err, c.want)
+		}
+	}
+}
+
+// TestReportShowsUnanswered checks that the headline, the objective and the histogram agree about lost operations.
+func TestReportShowsUnanswered(t *testing.T) {
+	r := answered(750)
+	r.Throughput.Unknown = 250
+	slo, _ := ParseSLO("p95<950ms")
+	r.Check([]SLO{slo})
+	var b strings.Builder
+	if err := r.Page().Text(&b, false); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"p50 500 ns, p99 no answer", "MISSED: p95<950ms, measured no answer", "no answer 250 100% ■"} {
+		if !strings.Contains(strings.Join(strings.Fields(b.String()), " "), want) {
+			t.Errorf("the report lacks %q:\n%s", want, &b)
+		}
+	}
+}
