@@ -110,3 +110,18 @@ func TestOutageOfOnePlace(t *testing.T) {
 		}
 	}
 }
+
+// TestUnsentCountInTheirPhase lets operations expire in the generator during an outage. They never reach the cluster, but
+// the phase in which they were due must still account for them.
+func TestUnsentCountInTheirPhase(t *testing.T) {
+	c := load.Config{Groups: 1, Rate: 1000, Inflight: 10, Patience: 100 * time.Millisecond}
+	r := stalled(t, c, time.Second, 3*time.Second)
+	w := r.Faults[0].Writes
+	during := w.During.Ranked()
+	if w.During.Unsent != r.Throughput.Expired || during.P50 != result.NoAnswer || math.Abs(float64(during.Count-2000)) > 5 {
+		t.Errorf("during the fault: %+v, with %d of %d expired operations", during, w.During.Unsent, r.Throughput.Expired)
+	}
+	if w.During.Failed+w.Before.Unsent+w.After.Unsent != 0 {
+		t.Errorf("expired operations were booked elsewhere: %+v", w)
+	}
+}

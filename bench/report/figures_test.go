@@ -189,6 +189,10 @@ func (all knownOps) checkCounts(t *testing.T, r *result.Result) {
 	want := result.Throughput{Ops: acked, OpsPerSec: float64(acked) / window.Seconds(), Failed: failed, Unknown: unknown,
 		Window: int64(window), LongestGap: r.Throughput.LongestGap, GapAt: r.Throughput.GapAt,
 		Drained: all.with(load.Done).doneIn(window, time.Hour).count()}
+	if r.Config.Reads > 0 {
+		want.FailedReads = measured.where(func(o knownOp) bool { return o.read && o.outcome != load.Done }).count()
+		want.FailedWrites = failed + unknown - want.FailedReads
+	}
 	if r.Throughput != want || failed == 0 || unknown == 0 {
 		t.Errorf("throughput %+v, want %+v", r.Throughput, want)
 	}
@@ -229,6 +233,18 @@ func (all knownOps) checkLatencies(t *testing.T, r *result.Result) {
 		if near(t, name, times(got), times(want[name])); got.Count != want[name].Count {
 			t.Errorf("%s has %d samples, want %d", name, got.Count, want[name].Count)
 		}
+	}
+	for name, read := range map[string]bool{"reads": true, "writes": false} {
+		want := all.dueFrom(0).where(func(o knownOp) bool { return o.read == read }).summary(func(o knownOp) time.Duration {
+			if o.outcome != load.Done {
+				return time.Duration(result.NoAnswer)
+			}
+			return response(o)
+		})
+		if !read && r.Config.Reads == 0 {
+			name = "response"
+		}
+		near(t, "ranked "+name, times(r.Ranked(name))[:5], times(want)[:5]) // the sum for the mean overflows
 	}
 }
 
@@ -360,7 +376,7 @@ func checkFormats(t *testing.T, r *result.Result) {
 	}
 	var logged []string
 	for _, name := range result.Series {
-		l := r.LatencyOf(name)
+		l, acked := r.Ranked(name), r.LatencyOf(name)
 		if l.Count == 0 {
 			continue
 		}
@@ -369,7 +385,7 @@ func checkFormats(t *testing.T, r *result.Result) {
 			lines = append(lines, fmt.Sprintf("%g %s-%s-ns", float64(v), name, unit))
 		}
 		shows("hgrm of "+name, func(w io.Writer) error { return report.Hgrm(w, r, name) },
-			fmt.Sprintf("Max = %.3f, Total count = %d]", float64(l.Max)/1e6, l.Count))
+			fmt.Sprintf("Max = %.3f, Total count = %d]", float64(acked.Max)/1e6, acked.Count))
 		logged = append(logged, "Tag="+name+",")
 	}
 	runs := []report.Run{{Name: "known", Result: r}}

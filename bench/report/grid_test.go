@@ -154,3 +154,13 @@ func TestSweepNotesOverRounds(t *testing.T) {
 		}
 	}
 }
+
+// TestGridShowsUnanswered checks that a cell whose operations timed out does not get the better tail.
+func TestGridShowsUnanswered(t *testing.T) {
+	r := sampleGrid([]int{3, 5}, "kill")
+	during := &r.Rows[0].Run.Faults[0].Writes.During
+	during.Failed = 200
+	during.Unsent = 50
+	inOrder(t, "grid", experimentPage(t, r), "<h3>nodes=3", "p99 3.00 ms", "p50 300 ms, p99 no answer",
+		"no answer: 250 operations", ">20%<", "<h3>nodes=5", "p99 500 ms")
+}
