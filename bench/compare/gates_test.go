@@ -17,6 +17,9 @@ func costly() Sets {
 		r.Cost.WALBytes *= 3
 		r.Cost.CPU *= 2
 	}
+	for _, r := range s.B {
+		r.Cost.Allocs *= 100 // varies too much to be a gate
+	}
 	return s
 }
 
@@ -71,7 +74,7 @@ func TestShortReport(t *testing.T) {
 		t.Errorf("want one table on one screen: %v\n%s", err, &text)
 	}
 	for _, want := range []string{"worse in log bytes, cpu\n", "B crashed", "nodes 1 → 3", "4 clients x 64", "8 cores",
-		"log bytes, under load", "--gate: wal_bytes=any\n"} {
+		"log bytes, under load", "--gate: wal_bytes=any,allocs=any\n"} {
 		if !strings.Contains(text.String(), want) {
 			t.Errorf("no %q in\n%s", want, &text)
 		}

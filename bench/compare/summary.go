@@ -111,14 +111,19 @@ func (r *Report) briefReasons() []string {
 }
 
 // sayHowToAccept gives the remedy for exact counts that fail the comparison, which they do without being named.
+// It includes the counts that rose but varied, because they may be exact the next time.
 func (r *Report) sayHowToAccept(p *table.Page) {
 	var entries []string
+	failed := false
 	for _, m := range r.Metrics {
-		if m.Exact && m.Gate && m.Verdict == Worse {
+		fails := m.Exact && m.Verdict == Worse
+		rose := m.Verdict == Info && m.Better == lower && m.B.Lo > m.A.Hi*(1+m.limit(r.Threshold))
+		failed = failed || fails && m.Gate
+		if fails || rose {
 			entries = appendNew(entries, m.gateName()+"=any")
 		}
 	}
-	if entries != nil {
+	if failed {
 		p.Say("NOTE", "if the change of the counts is intended, accept it in --gate: %s", strings.Join(entries, ","))
 	}
 }

@@ -32,9 +32,6 @@ func differencePlots(r *comparison.Report) (all []plot) {
 		}
 		all = append(all, c.plot(note))
 	}
-	if len(all) == 3 {
-		all[0].Wide = true // the two groups of counts share the next row
-	}
 	return all
 }
 

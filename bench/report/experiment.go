@@ -86,7 +86,7 @@ func (p *page) addReport(verdicts *table.Page, drawn []plot, rest *table.Page) e
 func experimentPlots(r experiment.Record) []plot {
 	switch r := r.(type) {
 	case *comparison.Report:
-		return differencePlots(r)
+		return append(overlayPlots(r), differencePlots(r)...)
 	case *experiment.FailoverRecord:
 		return outagePlots(r)
 	case *experiment.SweepRecord:
