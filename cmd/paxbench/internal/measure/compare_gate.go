@@ -34,12 +34,14 @@ func parseGates(text string) (gateList, error) {
 			g.names = append(g.names, m.Name)
 			continue
 		}
-		if _, twice := g.thresholds[m.Name]; twice {
-			return g, fmt.Errorf("%s has two thresholds; remove one", m.Name)
-		}
-		if g.thresholds[m.Name], err = parseThreshold(m, strings.TrimSpace(limit)); err != nil {
+		threshold, err := parseThreshold(m, strings.TrimSpace(limit))
+		if err != nil {
 			return g, err
 		}
+		if earlier, twice := g.thresholds[m.Name]; twice && earlier != threshold {
+			return g, fmt.Errorf("%s has two thresholds; remove one", m.Name)
+		}
+		g.thresholds[m.Name] = threshold
 	}
 	return g, nil
 }
