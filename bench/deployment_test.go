@@ -59,6 +59,9 @@ func TestDeploymentRefused(t *testing.T) {
 		"--leader 4":        func(c *Config) { c.Leader = 4 },
 		"equally close":     func(c *Config) { c.Load.Places = []int{1} },
 		"--sync-time":       func(c *Config) { c.SyncTime, c.Cluster = time.Millisecond, Remote },
+		"--cpu-limit needs": func(c *Config) { c.CPULimit, c.Cluster = 1, Remote },
+		"--cpu-limit with":  func(c *Config) { c.CPULimit, c.Cluster = 1, InProc },
+		"--cpu-limit 0.001": func(c *Config) { c.CPULimit = 0.001 },
 		"replaces one node": func(c *Config) { c.Faults = []cluster.Fault{{Kind: "replace", Target: "all"}} },
 		"cannot change": func(c *Config) {
 			c.Faults, c.Engine.Mode = []cluster.Fault{{Kind: "replace", Target: "leader"}}, "fast"

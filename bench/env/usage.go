@@ -72,6 +72,9 @@ func (u Usage) Since(from Usage) Span {
 	if u.hard == from.hard {
 		s.Busy += u.soft - from.soft
 	}
+	// The kernel samples busy time at its ticks, so a load that is in step with them seems to run all the time. Idle time
+	// is exact, and bounds that error.
+	s.Busy = min(s.Busy, max(s.Length*time.Duration(s.Cores)-s.Idle, 0))
 	if u.found && from.found {
 		s.Own = u.own - from.own
 		s.Others = max(s.Busy-s.Own-(u.kernel-from.kernel), 0)

@@ -55,12 +55,15 @@ func TestOwnProcesses(t *testing.T) {
 	}
 }
 
-// TestSoftInterrupts checks that the run's own traffic neither hides other programs nor counts as one.
+// TestSoftInterrupts checks that the run's own traffic and timers neither hide other programs nor count as one.
 func TestSoftInterrupts(t *testing.T) {
 	for name, u := range map[string]Usage{
 		"charged to the processes": {busy: 10, soft: 2, own: 9, found: true},
 		"timed apart":              {busy: 10, soft: 2, hard: 1, own: 7, found: true},
+		"in step with the ticks":   {busy: 60, idle: 90, own: 7, found: true},
 	} {
+		u.at = u.at.Add(50)
+		u.cores = 2
 		if got := u.Since(Usage{found: true}).Others; got != 3 {
 			t.Errorf("%s: got %d, want 3", name, got)
 		}

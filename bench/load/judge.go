@@ -14,7 +14,8 @@ import (
 type Limits struct {
 	// OwnLag and OwnLagShare limit the delay that the generator itself adds to response times (Result.OwnLag). A run is
 	// invalid if the p99 of that delay exceeds both limits. OwnLag is an absolute limit, 1 ms by default. OwnLagShare
-	// is a fraction of the p99 response time, one third by default.
+	// is a fraction of the p99 response time, one third by default. The machine's pauses (Result.Pauses)
+	// do not count as the generator's delay.
 	OwnLag      time.Duration
 	OwnLagShare float64
 
@@ -24,8 +25,8 @@ type Limits struct {
 
 	// Little is the relative tolerance for Little's law, which says that throughput x mean latency equals the number of
 	// operations in flight. The default of 0.4 is generous because neither loop measures all three exactly. In a closed
-	// loop, the latency omits the time that the generator needs to send the next operation. In an open loop, the number
-	// in flight is only sampled.
+	// loop, the latency omits the time that the generator needs to send the next operation. In an open loop, an operation
+	// counts as in flight until the generator has handled its reply.
 	Little float64
 
 	// Drift is the tolerated relative difference in throughput between the first and the last third of the window; the
@@ -63,7 +64,7 @@ func (r *Result) Judge(l Limits) (reasons, notes []string) {
 func (r *Result) Assess(l Limits) (reasons []reason.Reason, notes []string) {
 	l = l.withDefaults()
 	l.Faults = l.Faults || len(r.Config.Bursts) > 0
-	reasons = append(reasons, r.samples(l), r.saturated(l), r.late(l))
+	reasons = append(reasons, r.samples(l), r.saturated(l), r.paused(), r.late(l))
 	for i, g := range r.Generators {
 		if used := g.CPU.Seconds() / r.Window.Seconds(); r.Window > 0 && used > busyCores*float64(g.Cores) {
 			reasons = append(reasons, reason.GeneratorCPU.New("generator saturated: process %d of %d "+
@@ -165,6 +166,7 @@ func (r *Result) late(l Limits) reason.Reason {
 	for _, g := range r.Generators { // one late process must not be hidden by the others
 		own = max(own, g.OwnLag)
 	}
+	own -= int64(r.pauseDelay(99, 0)) // a generator that is never late has this much
 	if own <= int64(l.OwnLag) || float64(own) <= l.OwnLagShare*float64(response) {
 		return reason.Reason{}
 	}
@@ -191,7 +193,7 @@ func (r *Result) little(l Limits) reason.Reason {
 	}
 	through := r.OpsPerSecond * mean / 1e9
 	if r.Config.Rate > 0 {
-		if r.OutstandingMean < 16 || len(r.Intervals) < 20 || math.Abs(through/r.OutstandingMean-1) <= l.Little {
+		if r.OutstandingMean < 16 || math.Abs(through/r.OutstandingMean-1) <= l.Little {
 			return reason.Reason{} // the law holds, or the numbers are too small to tell
 		}
 		return reason.LittlesLaw.New("Little's law does not hold: throughput x mean service time is %.0f, "+

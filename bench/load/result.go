@@ -54,6 +54,10 @@ type Result struct {
 	// replies because its client had reached the in-flight limit.
 	OwnLag *hdrhistogram.Histogram
 
+	// Pauses holds the lengths of the machine's pauses within the window. It is nil unless the caller of Run has measured
+	// them.
+	Pauses []time.Duration
+
 	OutOfRange uint64 // samples that were clamped to the histogram's range
 	Refused    uint64 // acknowledged commands that the state machine rejected
 
@@ -66,7 +70,7 @@ type Result struct {
 	Ledger    *Ledger
 	Reached   Position // see Config.From
 
-	OutstandingMean float64 // mean operations in flight, sampled at the end of each interval in the window
+	OutstandingMean float64 // operations in flight, averaged over the window
 	BacklogPeak     uint64  // peak number of due operations without an outcome, sampled per interval
 	BacklogEnd      uint64  // number of due operations without an outcome when the window ended
 
@@ -94,8 +98,8 @@ func (r *run) result() *Result {
 		Response: NewHistogram(), Service: NewHistogram(), Lag: NewHistogram(), Reads: NewHistogram(),
 		Writes: NewHistogram(), OwnLag: NewHistogram(),
 		Intervals: r.intervals, Stretches: r.stretches.done, Timeline: r.timeline.export(r.measure.Load()),
-		Ledger:          r.ledger,
-		OutstandingMean: r.outstanding.value(), BacklogPeak: max(r.backlogPeak, r.backlogEnd), BacklogEnd: r.backlogEnd,
+		Ledger:      r.ledger,
+		BacklogPeak: max(r.backlogPeak, r.backlogEnd), BacklogEnd: r.backlogEnd,
 	}
 	out.Classes = r.classes
 	out.FailedByClass = r.failedByClass
@@ -141,6 +145,9 @@ func (r *run) result() *Result {
 	out.Window = time.Duration(max(stop-r.measure.Load(), 0))
 	if out.Window > 0 {
 		out.OpsPerSecond = float64(out.Ops) / out.Window.Seconds()
+		for _, w := range r.workers {
+			out.OutstandingMean += w.inflightNanos / float64(out.Window)
+		}
 	}
 	out.Errors = sortErrors(errs)
 	return out

@@ -69,20 +69,9 @@ type run struct {
 	begun       int64         // start of the current interval
 	intervals   []Interval
 	stretches   stretches
-	outstanding mean
 	backlogPeak uint64
 	backlogEnd  uint64
 }
-
-// mean is a running mean.
-type mean struct {
-	sum float64
-	n   int
-}
-
-func (m *mean) add(v float64) { m.sum, m.n = m.sum+v, m.n+1 }
-
-func (m *mean) value() float64 { return m.sum / float64(max(m.n, 1)) }
 
 // Run generates the load and returns the measurements. targets must hold one target per client and group, ordered by
 // client and then by group.
@@ -344,9 +333,6 @@ func (r *run) interval(end int64) {
 		r.sum.warmup.reset()
 		r.intervals = append(r.intervals, i)
 		r.stretches.add(i, sum.response)
-		if end < r.stop.Load() {
-			r.outstanding.add(float64(i.Outstanding))
-		}
 	}
 	r.begun = end
 	if !r.known {

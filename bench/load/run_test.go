@@ -65,6 +65,19 @@ func TestStallIsNotOmitted(t *testing.T) {
 	}
 }
 
+// TestThrottledClusterObeysLittle stalls the cluster at the end of each interval, as a CPU quota with that period does.
+// Samples taken then would overstate the operations in flight.
+func TestThrottledClusterObeysLittle(t *testing.T) {
+	r, _ := virtual(t, Null, time.Millisecond, Config{Clients: 4, Rate: 200, Duration: 21 * time.Second}, func(c *fakeCluster) {
+		for at := time.Second; at <= 20*time.Second; at += time.Second {
+			c.stalled = append(c.stalled, [2]time.Duration{at - 500*time.Millisecond, at + time.Millisecond})
+		}
+	})
+	if reasons, _ := r.Judge(Limits{Little: 0.02}); len(reasons) > 0 || r.OutstandingMean < 16 {
+		t.Errorf("%.1f in flight: %q", r.OutstandingMean, reasons)
+	}
+}
+
 // TestElectionIsNotOwnLag simulates an election during an open loop. The client soon reaches its block limit and must
 // wait for a new leader. That wait is the cluster's fault; counting it as the generator's own lag would invalidate
 // every run that kills a leader.

@@ -18,6 +18,9 @@ type worker struct {
 	outstanding int // operations in flight, over all of this worker's clients
 	woken       int64
 	gaveUp      bool
+	// inflightNanos is the integral of outstanding over the window. Samples would beat with any period of the system or
+	// the machine, such as a CPU quota's.
+	inflightNanos float64
 
 	// In a plain closed loop, a client can send only after one of its operations has completed or its backoff has
 	// ended. Until the time visitAll, step therefore visits only the clients in completed.
@@ -72,11 +75,15 @@ func (w *worker) loop() {
 // step records completed operations and issues new ones. next is the time at which step must run again even if nothing
 // completes. over is true when the worker has finished.
 func (w *worker) step() (next int64, over bool) {
+	inflight := w.outstanding
 	w.collect()
 	now := w.run.now()
+	stop := w.run.stop.Load()
+	if elapsed := min(now, stop) - max(w.woken, w.run.measure.Load()); elapsed > 0 {
+		w.inflightNanos += float64(inflight) * float64(elapsed)
+	}
 	w.woken = now
 	var backlog uint64
-	stop := w.run.stop.Load()
 	next, drivers, ended := int64(never), w.drivers, true
 	if now < min(w.visitAll, stop) {
 		next, drivers, ended = w.visitAll, w.completed, false

@@ -20,6 +20,7 @@ func (c Code) New(format string, args ...any) Reason { return Reason{c, fmt.Spri
 const (
 	MachineBusy    Code = "machine_busy"
 	CPUStolen      Code = "cpu_stolen"
+	MachinePaused  Code = "machine_paused"
 	GeneratorLate  Code = "generator_late"
 	GeneratorCPU   Code = "generator_cpu"
 	TooFewInFlight Code = "too_few_in_flight"
@@ -70,7 +71,7 @@ func (c Code) Disturbs() Figures {
 	switch c {
 	case MachineBusy, CPUStolen:
 		return Latencies | Throughput | CPUTime
-	case GeneratorCPU, TooFewInFlight, LittlesLaw:
+	case MachinePaused, GeneratorCPU, TooFewInFlight, LittlesLaw:
 		return Latencies | Throughput
 	case GeneratorLate:
 		return Latencies

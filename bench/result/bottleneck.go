@@ -34,15 +34,14 @@ const (
 	LimitFault         = "fault"
 	LimitMemory        = "memory"
 	LimitSnapshot      = "snapshot"
-	LimitFollower      = "follower" // a node fell ever further behind
-	LimitRate          = "rate"     // an open loop that keeps nothing busy
+	LimitMachinePauses = "machine_pauses" // only for Result.Tail
+	LimitFollower      = "follower"       // a node fell ever further behind
+	LimitRate          = "rate"           // an open loop that keeps nothing busy
 	LimitUnclear       = "unclear"
 )
 
-const (
-	saturated    = 0.8  // the utilization from which a resource counts as used up
-	stolenDelays = 0.02 // share of stolen CPU time that explains a late generator
-)
+// saturated is the utilization from which a resource counts as used up.
+const saturated = 0.8
 
 // Explain sets r.Bottleneck and r.Tail from the figures in r, and adds the likely cause to the reason for a late generator. Call
 // it once, when the rest of r is complete.
@@ -71,7 +70,8 @@ func (r *Result) bottleneck() Bottleneck {
 			unclear("no link or CPU was saturated, and the stages of an operation were not measured"))
 	}
 	stage := d.largest(func(string) bool { return true })
-	b := cmp.Or(d.fault(), d.withFollower(d.withTail(d.alsoBatch(stage.Name, d.cause(stage.Name)))))
+	b := cmp.Or(d.fault(), d.throttled(throttledMostly),
+		d.withFollower(d.withTail(d.alsoBatch(stage.Name, d.cause(stage.Name)))))
 	b.Kind = d.kind
 	b.Stage = stage.Name
 	b.Group = int(d.at.Group)
@@ -152,23 +152,26 @@ func (r *Result) cpuInUse() float64 {
 	return share
 }
 
-// lateness returns the likely cause of a late generator, and the remedy.
+// lateness returns what was measured about a late generator, and the remedy.
 func (r *Result) lateness() (cause, advice string) {
-	cores := float64(max(r.Env.Cores, 1))
-	stolen, own := r.cores(r.Env.StealNanos)/cores, r.GeneratorCores
-	busy := r.cpuInUse()
-	needed := own * float64(r.nodeSpan()) / float64(max(r.Throughput.Window, 1)) // to do the drain's work in time too
+	needed := r.GeneratorCores * float64(r.nodeSpan()) / float64(max(r.Throughput.Window, 1)) // with the drain's work
 	switch {
 	case needed >= saturated*float64(max(r.Config.Generators, 1)):
 		return fmt.Sprintf("it needed %.2f cores", needed), "lower --rate"
-	case own == 0 && r.Config.Cluster != "inproc": // it ran on other hosts, so this machine's figures say nothing
-		return "the cause is unclear", "see the load hosts' CPU time"
-	case stolen >= stolenDelays:
-		return "the hypervisor took " + wholePercent(stolen) + " of the CPU time", "use a machine with dedicated cores"
-	case busy >= saturated:
-		return "it had to wait for a core, because " + wholePercent(busy) + " of the CPU time was in use",
-			"stop other programs, or " + r.Config.ownMachine()
+	case r.Pauses == nil:
+		return "the cause is unclear", "see the CPU time of the generator's machine"
 	}
-	return "cores were free, so its timers fired late, as is common on virtual machines",
-		"use a physical machine, or accept it with --allow-disturbed"
+	return "the machine's pauses do not explain that, and " + r.cpuWords(), r.freeCores()
+}
+
+func (r *Result) cpuWords() string {
+	return wholePercent(r.cpuInUse()) + " of the machine's CPU time was in use"
+}
+
+// freeCores advises how to get more of this machine's CPU time. It names other programs only if they used a tenth of it.
+func (r *Result) freeCores() string {
+	if 10*r.cores(r.Env.OthersNanos) > float64(r.Env.Cores) {
+		return "stop other programs, or " + r.Config.ownMachine()
+	}
+	return r.Config.ownMachine()
 }

@@ -172,16 +172,16 @@ func TestBottleneck(t *testing.T) {
 // idle does not need more CPU time or a lower rate.
 func TestLateGeneratorAdvice(t *testing.T) {
 	for want, change := range map[string]func(*Result){
-		"the hypervisor took 7% of the CPU time": func(r *Result) { r.Env.StealNanos = 28e7 },
-		"its timers fired late":                  func(r *Result) { r.Env.StealNanos = 1e7 },
-		"it had to wait for a core":              func(r *Result) { r.Env.OthersNanos = 3e9 },
-		"other machines with --hosts":            func(r *Result) { r.Env.OthersNanos = 3e9 },
-		"--cluster process and --hosts":          func(r *Result) { r.Env.OthersNanos, r.Config.Cluster = 3e9, "inproc" },
-		"with --load-hosts":                      func(r *Result) { r.Env.OthersNanos, r.Config.Extra["hosts"] = 3e9, "a" },
-		"it needed 0.95 cores; lower --rate":     func(r *Result) { r.GeneratorCores = 0.95 },
-		"the cause is unclear":                   func(r *Result) { r.GeneratorCores = 0 },
+		"in use; move the nodes":             func(r *Result) { r.Cost.CPU = 350_000 },
+		"in use; stop other programs":        func(r *Result) { r.Env.OthersNanos = 3e9 },
+		"other machines with --hosts":        func(r *Result) { r.Env.OthersNanos = 3e9 },
+		"--cluster process and --hosts":      func(r *Result) { r.Env.OthersNanos, r.Config.Cluster = 3e9, "inproc" },
+		"with --load-hosts":                  func(r *Result) { r.Env.OthersNanos, r.Config.Extra["hosts"] = 3e9, "a" },
+		"it needed 0.95 cores; lower --rate": func(r *Result) { r.GeneratorCores = 0.95 },
+		"the cause is unclear":               func(r *Result) { r.Pauses = nil },
 	} {
 		r := idle(ms)
+		r.Pauses = &Pauses{}
 		r.Validity.Add(reason.TooFewSamples.New("too few samples"), reason.GeneratorLate.New("generator late"))
 		change(r)
 		r.Explain()
@@ -198,7 +198,7 @@ func TestNothingHoldsOnBusyMachine(t *testing.T) {
 		r := idle(ms)
 		r.Validity.Add(reason.GeneratorLate.New("generator late; the service times still hold"), other.New("x"))
 		r.Explain()
-		if got := r.Validity.Reasons[0]; strings.Contains(got, "still hold") != holds || !strings.Contains(got, "timers") {
+		if got := r.Validity.Reasons[0]; strings.Contains(got, "still hold") != holds || !strings.Contains(got, "unclear") {
 			t.Errorf("with %s: %s", other, got)
 		}
 	}

@@ -356,6 +356,9 @@ func (d *diagnosis) batchMore() string {
 
 // cores checks whether the run used up the machine's cores, or a node its share.
 func (d *diagnosis) cores() Bottleneck {
+	if b := d.throttled(throttledOften); b.Limit != "" {
+		return b
+	}
 	r, c, nodes, machine := d.r, d.c, 0.0, float64(d.r.Env.Cores)
 	if quota := r.Env.CPUQuota; quota > 0 {
 		machine = min(machine, quota)
@@ -413,8 +416,7 @@ func (d *diagnosis) scheduling() Bottleneck {
 	case slices.Contains(d.r.Validity.Codes, reason.GeneratorCPU):
 		return d.generator()
 	case !remote && d.r.cpuInUse() >= saturated:
-		return limit(LimitNodeCPU, cmp.Or(d.batchMore(), "stop other programs, or "+d.c.ownMachine()),
-			"%s of the machine's CPU time was in use", wholePercent(d.r.cpuInUse()))
+		return limit(LimitNodeCPU, cmp.Or(d.batchMore(), d.r.freeCores()), "%s", d.r.cpuWords())
 	}
 	free := "cores were free"
 	if remote {

@@ -68,6 +68,7 @@ func New(l *load.Result, limits load.Limits) *Result {
 	reasons, notes := l.Assess(limits)
 	r.Validity.Add(reasons...)
 	r.Validity.Notes = notes
+	r.setPauses(l)
 	for _, i := range l.Intervals {
 		r.Intervals = append(r.Intervals, Interval{
 			Start: i.Start, Length: i.Length, Ops: i.Ops, P50: i.P50, P99: i.P99, Max: i.Max, Mean: i.Mean,

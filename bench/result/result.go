@@ -70,6 +70,11 @@ type Result struct {
 	// nodes' process, and in old records.
 	GeneratorCores float64 `json:"generator_cores,omitempty"`
 
+	// Pauses is nil if the machine's pauses were not measured, and in old records.
+	Pauses *Pauses `json:"machine_pauses,omitempty"`
+	// Throttling has an entry for each node that is known to have a CPU limit.
+	Throttling []Throttling `json:"throttling,omitempty"`
+
 	// Figures holds the numbers that only the notes state, for objectives. A list has an entry for each generator,
 	// node or fault. docs/benchmark/gating.md lists the names.
 	Figures map[string][]float64 `json:"figures,omitempty"`

@@ -22,6 +22,9 @@ func (r *Result) headline(p *table.Page) {
 	if l.Count > 0 {
 		p.Say("LATENCY", "p50 %s, p99 %s, max %s", Duration(l.P50), Duration(l.P99), Duration(l.Max))
 	}
+	if words := r.pauseWords(); words != "" {
+		p.Say("PAUSES", "%s", words)
+	}
 	for i := range r.Faults {
 		f, of := &r.Faults[i], ""
 		if f.OutageOf != "" {

@@ -32,7 +32,7 @@ func (d *diagnosis) tail() Bottleneck {
 		if l.Count < 100 || l.P50 == 0 || l.P99 < longTail*l.P50 {
 			continue
 		}
-		b := cmp.Or(d.tailInFault(kind, l), d.tailCause(kind, l.P99))
+		b := cmp.Or(d.tailInFault(kind, l), d.tailInThrottling(l.P99), d.tailInPause(l.P99), d.tailCause(kind, l.P99))
 		b.Kind = kind
 		b.Text = fmt.Sprintf("the slowest 1%% of the %ss took %s or more, %d times the median: %s", kind, Duration(l.P99),
 			l.P99/l.P50, b.Text)
@@ -73,7 +73,7 @@ func (d *diagnosis) tailInFault(kind string, all Latency) Bottleneck {
 // Those may be only a few, so the longest time of each later stage counts then.
 func (d *diagnosis) tailCause(kind string, p99 int64) Bottleneck {
 	t, lag := &d.times, d.r.Latency.Lag.P99
-	explains := func(nanos int64) bool { return 3*nanos >= p99 }
+	explains := func(nanos int64) bool { return accountsFor(nanos, p99) }
 	if explains(lag) && slices.Contains(d.r.Validity.Codes, reason.GeneratorLate) {
 		cause, advice := d.r.lateness()
 		return limit(LimitGenerator, advice, "the load generator sent them late; %s", cause)

@@ -25,15 +25,16 @@ type Local struct {
 	ip     netip.Addr // where ports are reserved
 	mu     sync.Mutex
 	ports  []*Port
-	nodes  []Process         // the processes that have a log, including some that have exited
-	limits map[int]*cpuLimit // by node
+	nodes  []Process              // the processes that have a log, including some that have exited
+	limits map[int]*cpuLimit      // by node
+	meters map[int]*throttleMeter // by node
 
 	disk atomic.Pointer[slowsync.Disk] // nil unless the nodes' syncs are intercepted
 }
 
 // NewLocal returns this machine as a host whose files go to dir. Close releases its ports.
 func NewLocal(dir string) *Local {
-	return &Local{dir: dir, ip: loopback, limits: map[int]*cpuLimit{}}
+	return &Local{dir: dir, ip: loopback, limits: map[int]*cpuLimit{}, meters: map[int]*throttleMeter{}}
 }
 
 var loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
@@ -98,12 +99,19 @@ func (l *Local) Start(_ context.Context, c Command) (Process, error) {
 	limit := l.limits[c.Node]
 	l.mu.Unlock()
 	p, err := startLocal(c, limit, prepare)
-	if err == nil && c.Log != "" {
-		l.mu.Lock()
-		defer l.mu.Unlock()
+	if err != nil {
+		return nil, err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c.Log != "" {
 		l.nodes = append(l.nodes, p)
 	}
-	return p, err
+	if c.Node > 0 {
+		l.meters[c.Node] = cmp.Or(l.meters[c.Node], &throttleMeter{})
+		l.meters[c.Node].process = p
+	}
+	return p, nil
 }
 
 // Nodes returns the running processes that have a log, as only nodes do. It includes those that are still starting.

@@ -24,6 +24,9 @@ type window struct {
 	link      *result.Link // nil unless the network is shaped
 	injected  []fault.Injected
 	impatient bool // the run did not wait for the nodes to catch up
+
+	throttling []result.Throttling
+	noWitness  error // why the machine's pauses were not measured, or nil
 }
 
 // usageAhead is how long before the end of warm-up the CPU counters are read. The reading takes milliseconds, and
@@ -62,6 +65,7 @@ func (r *Session) drive(ctx context.Context) (err error) {
 		wait.Go(func() {
 			if await.Sleep(during, time.Until(measuring)-usageAhead) == nil {
 				usage, measured = env.ReadUsage(), r.site.Measure(ctx)
+				r.site.Throttling(ctx) // discards the counts of the warm-up
 			}
 		})
 		wait.Go(func() {
@@ -83,6 +87,7 @@ func (r *Session) drive(ctx context.Context) (err error) {
 	w.hosts = measured()
 	if watched != nil {
 		w.span, w.generator = after.Since(usage), env.ProcessCPU()-w.generator
+		w.throttling = r.site.Throttling(ctx)
 		w.cost = watched(ctx, counted(r.loaded))
 	}
 	if injector != nil {

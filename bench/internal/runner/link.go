@@ -16,7 +16,7 @@ import (
 // runOverLinks runs one load. On a shaped network, it also measures the busiest link and the round trip.
 func (r *Session) runOverLinks(ctx context.Context, l load.Config) (*load.Result, error) {
 	if !r.config.Network.Shaped() || r.config.Nodes == 1 {
-		return r.clients.Run(ctx, l)
+		return r.runWitnessed(ctx, l)
 	}
 	var (
 		mesh       = r.subject.Nodes().(fault.Proxied).Mesh()
@@ -46,7 +46,7 @@ func (r *Session) runOverLinks(ctx context.Context, l load.Config) (*load.Result
 			started(measuring)
 		}
 	}
-	loaded, err := r.clients.Run(ctx, l)
+	loaded, err := r.runWitnessed(ctx, l)
 	over()
 	wait.Wait()
 	if r.window.link = nil; loaded == nil || !end.at.After(begin.at) {

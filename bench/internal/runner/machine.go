@@ -70,11 +70,21 @@ func (r *Session) assessCPU(out *result.Result) {
 	}
 }
 
-// noteUnmeasured says what a run cannot know about a machine without Linux.
-func noteUnmeasured(out *result.Result) {
+func noteThrottling(out *result.Result) {
+	for _, t := range out.Throttling {
+		if t.ThrottledPeriods > 0 {
+			Note(out, "%s", t)
+		}
+	}
+}
+
+// noteUnmeasured says what a run does not know about the machine.
+func (r *Session) noteUnmeasured(out *result.Result) {
 	if !machine.Linux {
-		Note(out, "not measured without Linux: this machine's CPU model, memory and file system, and the CPU time of "+
-			"other processes; a busy machine may have disturbed the run unnoticed")
+		Note(out, "not measured without Linux: this machine's CPU model, memory, file system and pauses, and the CPU time "+
+			"of other processes; a busy machine may have disturbed the run unnoticed")
+	} else if why := r.window.noWitness; why != nil {
+		Note(out, "the machine's pauses were not measured: %v", why)
 	}
 }
 

@@ -22,6 +22,7 @@ func (r *Session) result() *result.Result {
 	out.Faults = observed
 	out.Name, out.Env, out.Limits, out.Cost, out.Hosts = c.Name, r.env, r.limits, w.cost, r.site.Report()
 	out.Link = w.link
+	out.Throttling = w.throttling
 	out.Cost.CPU = math.Round(out.Cost.CPU) // the record format requires whole nanoseconds
 	out.Env.StealNanos, out.Env.OthersNanos, out.Env.ThrottledNanos = int64(w.span.Stolen), int64(r.others()),
 		int64(w.span.Throttled)
@@ -39,7 +40,8 @@ func (r *Session) result() *result.Result {
 	r.reportDelay(out)
 	r.addChecks(&out.Safety)
 	r.assessDisk(out)
-	noteUnmeasured(out)
+	noteThrottling(out)
+	r.noteUnmeasured(out)
 	if r.unfinished != "" {
 		if out.Partial = true; out.Safety.Verdict == result.OK {
 			out.Safety.Verdict = result.Unchecked

@@ -65,6 +65,7 @@ func (r *Session) AssessedSlice(ctx context.Context, l load.Config, limits load.
 		return nil, err
 	}
 	usage, measured := env.ReadUsage(), r.site.Measure(ctx)
+	r.site.Throttling(ctx) // discards the earlier counts
 	loaded, cost, err := r.Slice(ctx, l)
 	if err != nil {
 		return nil, err
@@ -73,7 +74,9 @@ func (r *Session) AssessedSlice(ctx context.Context, l load.Config, limits load.
 	out := result.New(loaded, limits)
 	out.Link = r.window.link
 	out.Validity.Add(out.Contradictions()...)
+	out.Throttling = r.site.Throttling(ctx)
 	r.assessCPU(out)
+	noteThrottling(out)
 	return out, ctx.Err()
 }
 

@@ -1,0 +1,29 @@
+package runner
+
+import (
+	"context"
+	"errors"
+
+	"github.com/paxbench/paxbench/bench/internal/witness"
+	"github.com/paxbench/paxbench/bench/load"
+)
+
+// runWitnessed runs one load, and adds this machine's pauses to its result.
+func (r *Session) runWitnessed(ctx context.Context, l load.Config) (*load.Result, error) {
+	if len(r.config.LoadHosts) > 0 {
+		r.window.noWitness = errors.New("the load ran on other hosts")
+		return r.clients.Run(ctx, l)
+	}
+	stop, err := witness.Start()
+	if err != nil {
+		r.window.noWitness = err
+		return r.clients.Run(ctx, l)
+	}
+	loaded, err := r.clients.Run(ctx, l)
+	pauses, failed := stop()
+	r.window.noWitness = failed
+	if loaded != nil && failed == nil {
+		loaded.Pauses = witness.Within(pauses, loaded.Started, loaded.Window)
+	}
+	return loaded, err
+}

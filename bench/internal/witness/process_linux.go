@@ -1,0 +1,96 @@
+//go:build !portable
+
+package witness
+
+import (
+	"os"
+	"syscall"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	processName = "paxbench-witness" // the only argument of a witness
+	reportsFD   = 3
+
+	// schedstat holds the main thread's CPU time, its time waiting for a core, and the number of its time slices.
+	schedstat = "/proc/self/schedstat"
+
+	// tick is the length of a sleep, and of the shortest pause. Timers are commonly late by a part of that.
+	tick = int64(time.Millisecond)
+)
+
+// report is a pause, in nanoseconds of the monotonic clock. The first report only says that the witness is watching.
+type report struct{ End, Length int64 }
+
+// The witness starts here, so that any program that imports this package can be one. init runs on the main thread.
+func init() {
+	if len(os.Args) != 1 || os.Args[0] != processName {
+		return
+	}
+	fd, err := syscall.Open(schedstat, syscall.O_RDONLY, 0)
+	if err != nil {
+		os.Exit(1)
+	}
+	watch(uintptr(fd), new(buffer), unix.NsecToTimespec(tick))
+	syscall.Exit(0) // with the race detector, os.Exit waits for a second
+}
+
+type buffer [64]byte
+
+// watch reports pauses until standard input is closed. It and its callees are nosplit and make only raw system calls,
+// so that Go's scheduler cannot preempt them. That would make this thread wait for another one, and look like a pause.
+//
+//go:nosplit
+//go:norace
+func watch(stat uintptr, buf *buffer, sleep unix.Timespec) {
+	send(report{})
+	input := unix.PollFd{Events: unix.POLLIN}
+	waited := coreWait(stat, buf)
+	for input.Revents == 0 {
+		timeout := sleep // the kernel overwrites it
+		begin := now()
+		_, _, _ = syscall.RawSyscall6(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&input)), 1, uintptr(unsafe.Pointer(&timeout)),
+			0, 0, 0)
+		end := now()
+		before := waited
+		waited = coreWait(stat, buf)
+		end -= waited - before
+		if late := end - begin - tick; late >= tick {
+			send(report{end, late})
+		}
+	}
+}
+
+//go:nosplit
+//go:norace
+func send(r report) {
+	_, _, _ = syscall.RawSyscall(unix.SYS_WRITE, reportsFD, uintptr(unsafe.Pointer(&r)), unsafe.Sizeof(r))
+}
+
+//go:nosplit
+//go:norace
+func now() int64 {
+	var t unix.Timespec
+	_, _, _ = syscall.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_MONOTONIC, uintptr(unsafe.Pointer(&t)), 0)
+	return int64(t.Sec)*1e9 + int64(t.Nsec)
+}
+
+// coreWait returns the second number in schedstat.
+//
+//go:nosplit
+//go:norace
+func coreWait(stat uintptr, buf *buffer) (nanos int64) {
+	_, _, _ = syscall.RawSyscall6(unix.SYS_PREAD64, stat, uintptr(unsafe.Pointer(buf)), uintptr(len(buf)), 0, 0, 0)
+	field := 0
+	for _, c := range buf {
+		if c == ' ' {
+			field++
+		} else if field == 1 {
+			nanos = 10*nanos + int64(c-'0')
+		}
+	}
+	return nanos
+}

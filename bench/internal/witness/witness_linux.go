@@ -1,0 +1,89 @@
+//go:build !portable
+
+package witness
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/paxbench/paxbench/internal/base/child"
+	"github.com/paxbench/paxbench/internal/base/machine"
+)
+
+// answerLimit is how long the witness may take to start, and to end.
+const answerLimit = 10 * time.Second
+
+// Start starts a witness, and returns when it is watching. stop ends it, and returns the pauses that it saw.
+func Start() (stop func() ([]Pause, error), err error) {
+	if line := machine.ReadLine(schedstat); line == "" || strings.HasSuffix(line, " 0") {
+		return nil, errors.New("the kernel does not count waits for a core in " + schedstat)
+	}
+	reports, theirs, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	cmd := exec.Command(child.SelfBinary)
+	cmd.Args = []string{processName}
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1")
+	cmd.ExtraFiles = []*os.File{theirs}
+	cmd.Stdout = io.Discard // another package may print while it initializes
+	process, err := child.StartPiped(cmd, child.Single)
+	theirs.Close()
+	if err != nil {
+		return nil, errors.Join(err, reports.Close())
+	}
+	process.Out().Close()
+	w := &witness{process: process, reports: reports, collected: make(chan struct{})}
+	defer time.AfterFunc(answerLimit, w.kill).Stop()
+	_, err = w.read()
+	go w.collect()
+	if err != nil {
+		_, _ = w.stop()
+		return nil, fmt.Errorf("%s did not start: %s", processName, process.Exit().Text)
+	}
+	return w.stop, nil
+}
+
+type witness struct {
+	process   *child.Process
+	reports   *os.File
+	collected chan struct{}
+	pauses    []Pause // valid once collected is closed
+}
+
+func (w *witness) read() (r report, err error) {
+	err = binary.Read(w.reports, binary.NativeEndian, &r)
+	return r, err
+}
+
+func (w *witness) collect() {
+	defer close(w.collected)
+	defer w.reports.Close()
+	for {
+		r, err := w.read()
+		if err != nil {
+			return
+		}
+		w.pauses = append(w.pauses, Pause{time.Now().Add(time.Duration(r.End - now())), time.Duration(r.Length)})
+	}
+}
+
+func (w *witness) kill() { _ = w.process.Signal(syscall.SIGKILL) }
+
+// stop lets the witness finish its sleep, because the load may have ended during a pause.
+func (w *witness) stop() ([]Pause, error) {
+	defer time.AfterFunc(answerLimit, w.kill).Stop()
+	w.process.In().Close()
+	<-w.collected
+	if err := w.process.Wait(); err != nil {
+		return nil, fmt.Errorf("%s ended early: %w", processName, err)
+	}
+	return w.pauses, nil
+}

@@ -1,0 +1,76 @@
+package result
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// Throttling holds the kernel's counters of one node's CPU limit during the measurement. They cover all processes that
+// share the limit.
+type Throttling struct {
+	Node             int     `json:"node"`
+	Cores            float64 `json:"cores"`             // the limit
+	Periods          int64   `json:"periods"`           // periods in which the node ran; one usually lasts 100 ms
+	ThrottledPeriods int64   `json:"throttled_periods"` // periods in which it used up its quota
+	ThrottledNanos   int64   `json:"throttled_ns"`      // how long it was stopped, summed over the cores
+}
+
+// String describes the limit and how often it was reached.
+func (t Throttling) String() string {
+	return fmt.Sprintf("node %d was throttled in %d of %d periods by a CPU limit of %.4g", t.Node, t.ThrottledPeriods,
+		t.Periods, t.Cores)
+}
+
+// These are shares of a node's periods in which it was throttled.
+const (
+	throttledOften  = 0.1 // it has no CPU time to spare
+	throttledMostly = 0.5 // it is stopped in every stage, so the stages say nothing about the cause
+)
+
+// throttling returns a node's counters, which are zero if it has no limit.
+func (r *Result) throttling(node int) Throttling {
+	if i := slices.IndexFunc(r.Throttling, func(t Throttling) bool { return t.Node == node }); i >= 0 {
+		return r.Throttling[i]
+	}
+	return Throttling{}
+}
+
+// mostThrottled returns the most throttled of the nodes that operations wait for: the leader and the fastest quorum. If
+// the leader is unknown, every node counts.
+func (d *diagnosis) mostThrottled() Throttling {
+	all := d.r.Throttling
+	if len(all) == 0 {
+		return Throttling{}
+	}
+	if d.node != 0 {
+		periods := func(n Node) uint64 { return uint64(d.r.throttling(n.Node).ThrottledPeriods) }
+		all = []Throttling{d.r.throttling(d.node), d.r.throttling(d.quorumNode(slices.Clone(d.r.Nodes), periods).Node)}
+	}
+	return slices.MaxFunc(all, func(a, b Throttling) int { return cmp.Compare(a.ThrottledPeriods, b.ThrottledPeriods) })
+}
+
+// throttled checks whether such a node was throttled in more than a share of its periods.
+func (d *diagnosis) throttled(share float64) Bottleneck {
+	t := d.mostThrottled()
+	if float64(t.ThrottledPeriods) <= share*float64(t.Periods) {
+		return Bottleneck{}
+	}
+	return limit(LimitNodeCPU, d.c.raiseCPULimit(), "%s", t)
+}
+
+// tailInThrottling checks whether such a node was stopped for 1% of the time, and each time for long enough.
+func (d *diagnosis) tailInThrottling(p99 int64) Bottleneck {
+	t := d.mostThrottled()
+	if t.ThrottledNanos < d.r.nodeSpan()/100 || !accountsFor(t.ThrottledNanos/max(t.ThrottledPeriods, 1), p99) {
+		return d.throttled(throttledMostly)
+	}
+	return d.throttled(0)
+}
+
+func (c *Config) raiseCPULimit() string {
+	if c.Extra["cpu_limit"] != "" {
+		return "raise --cpu-limit"
+	}
+	return "raise that limit"
+}
