@@ -425,7 +425,7 @@ var reviewed = map[string]string{
 	"replay": `workload output format quiet verbose no-color allow-disturbed data-dir keep-data allow-tmpfs no-probe history
 		print-command system hosts load-hosts ssh host-dir`,
 	"probe":  "data-dir quick format quiet",
-	"report": "format output series no-color",
+	"report": "format output series verbose no-color",
 	"trend":  "format output order threshold figures force no-color",
 	"verify": "timeout format",
 	"serve": `node cluster-id listen peers peer-addrs data-dir accept-torn-tail rejoin rebuild-store bootstrap start join prefer tls

@@ -151,6 +151,13 @@ func (a *app) runReport(c *reportConfig, files []string) error {
 	if err := c.checkCount(len(records)); err != nil {
 		return err
 	}
+	expands := func(r *record) bool {
+		_, ok := withDetails(r.experiment, c.format, true).(judgedPage)
+		return ok
+	}
+	if c.verbose && !slices.ContainsFunc(records, expands) {
+		a.Ignore("verbose", "only the text and Markdown of a comparison leave anything out")
+	}
 	if sweep, ok := records[0].experiment.(*experiment.SweepRecord); ok && c.format == "markdown" {
 		if len(records) == 1 && c.file != "" && !strings.HasPrefix(c.file, "/dev/") {
 			return a.writeTo(c.file, func(w io.Writer) error { return writeWithPlots(w, sweep, c.file) })
