@@ -56,7 +56,7 @@ func (d *diagnosis) throttled(share float64) Bottleneck {
 	if float64(t.ThrottledPeriods) <= share*float64(t.Periods) {
 		return Bottleneck{}
 	}
-	return limit(LimitNodeCPU, d.c.raiseCPULimit(), "%s", t)
+	return limit(LimitNodeCPU, d.raiseCPULimit(t), "%s", t)
 }
 
 // tailInThrottling checks whether such a node was stopped for 1% of the time, and each time for long enough.
@@ -68,9 +68,13 @@ func (d *diagnosis) tailInThrottling(p99 int64) Bottleneck {
 	return d.throttled(0)
 }
 
-func (c *Config) raiseCPULimit() string {
-	if c.Extra["cpu_limit"] != "" {
+func (d *diagnosis) raiseCPULimit(t Throttling) string {
+	local := !d.c.elsewhere() && d.c.Cluster != "remote"
+	switch {
+	case d.c.Extra["cpu_limit"] != "":
 		return "raise --cpu-limit"
+	case local && d.r.Env.CPUQuota == t.Cores:
+		return "raise that limit, which all nodes share with the load generator"
 	}
 	return "raise that limit"
 }

@@ -22,8 +22,12 @@ const (
 	tick = int64(time.Millisecond)
 )
 
-// report is a pause, in nanoseconds of the monotonic clock. The first report only says that the witness is watching.
-type report struct{ End, Length int64 }
+// report describes a late wake-up, in nanoseconds. The first report only says that the witness is watching.
+type report struct {
+	At     int64 // on the monotonic clock
+	Late   int64
+	Waited int64 // how long the witness was ready to run
+}
 
 // The witness starts here, so that any program that imports this package can be one. init runs on the main thread.
 func init() {
@@ -40,7 +44,7 @@ func init() {
 
 type buffer [64]byte
 
-// watch reports pauses until standard input is closed. It and its callees are nosplit and make only raw system calls,
+// watch sends reports until standard input is closed. It and its callees are nosplit and make only raw system calls,
 // so that Go's scheduler cannot preempt them. That would make this thread wait for another one, and look like a pause.
 //
 //go:nosplit
@@ -57,9 +61,8 @@ func watch(stat uintptr, buf *buffer, sleep unix.Timespec) {
 		end := now()
 		before := waited
 		waited = coreWait(stat, buf)
-		end -= waited - before
 		if late := end - begin - tick; late >= tick {
-			send(report{end, late})
+			send(report{end, late, waited - before})
 		}
 	}
 }

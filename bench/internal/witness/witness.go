@@ -1,4 +1,4 @@
-// Package witness measures the pauses of this machine, such as those that a hypervisor's CPU quota causes.
+// Package witness measures the pauses of this machine, such as those under the CPU quota of a hypervisor or a container.
 //
 // A process sleeps for a millisecond at a time, and reports when it wakes late. As a process of its own, it does not
 // wait for the load generator's goroutines or garbage collector. It does wait for a core, but the kernel counts that

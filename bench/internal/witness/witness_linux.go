@@ -66,12 +66,39 @@ func (w *witness) read() (r report, err error) {
 func (w *witness) collect() {
 	defer close(w.collected)
 	defer w.reports.Close()
+	throttled := throttling()
 	for {
 		r, err := w.read()
 		if err != nil {
 			return
 		}
-		w.pauses = append(w.pauses, Pause{time.Now().Add(time.Duration(r.End - now())), time.Duration(r.Length)})
+		if length := r.pause(throttled()); length > 0 {
+			w.pauses = append(w.pauses, Pause{time.Now().Add(time.Duration(r.At - now())), length})
+		}
+	}
+}
+
+// pause returns the part of a late wake-up that was a pause. The kernel counts the time in which a container's CPU limit
+// stops the whole benchmark as a wait for a core, so that much of the wait is a pause too.
+func (r report) pause(throttled time.Duration) time.Duration {
+	length := r.Late - max(r.Waited-int64(throttled), 0)
+	if length < tick {
+		return 0
+	}
+	return time.Duration(length)
+}
+
+// throttling returns a function that says how long this process's cgroup was throttled since the previous call.
+func throttling() func() time.Duration {
+	limiter, limited := machine.FindCPULimiter(0)
+	if !limited {
+		return func() time.Duration { return 0 }
+	}
+	total := limiter.Read().Throttled
+	return func() time.Duration {
+		before := total
+		total = max(total, limiter.Read().Throttled)
+		return total - before
 	}
 }
 

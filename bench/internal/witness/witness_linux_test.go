@@ -63,6 +63,7 @@ func awaitState(pid int, state string) {
 // time that has passed.
 func TestLoadIsNoPause(t *testing.T) {
 	begun := time.Now()
+	throttled := throttling()
 	pid, stop := start(t)
 	var usable, one unix.CPUSet
 	must(t, unix.SchedGetaffinity(0, &usable))
@@ -90,7 +91,7 @@ func TestLoadIsNoPause(t *testing.T) {
 	for _, p := range pauses {
 		paused += p.Length
 	}
-	if elapsed := time.Since(begun); waited+paused > elapsed {
+	if elapsed := time.Since(begun); waited+paused > elapsed+throttled() {
 		t.Errorf("in %v, it waited %v for a core and saw pauses of %v", elapsed, waited, paused)
 	}
 }
@@ -110,5 +111,15 @@ func TestWithin(t *testing.T) {
 	got := Within([]Pause{{at, 9}, {at.Add(2), 9}, {at.Add(50), 9}, {at.Add(104), 9}, {at.Add(200), 9}}, at, 100)
 	if !slices.Equal(got, []time.Duration{2, 9, 5}) {
 		t.Error(got)
+	}
+}
+
+// TestContainerLimit checks that a wait counts as a pause only as far as the cgroup was throttled.
+func TestContainerLimit(t *testing.T) {
+	const ms = time.Millisecond
+	for throttled, want := range map[time.Duration]time.Duration{0: 0, 10 * ms: 10 * ms, 80 * ms: 40 * ms} {
+		if got := (report{Late: int64(40 * ms), Waited: int64(40 * ms)}).pause(throttled); got != want {
+			t.Errorf("throttled for %v: got %v, want %v", throttled, got, want)
+		}
 	}
 }
