@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/internal/runner"
@@ -104,36 +103,26 @@ func (b *Testbed) Slice(ctx context.Context) (Slice, error) {
 func (b *Testbed) SliceOf(ctx context.Context, inflight int, length time.Duration) (Slice, error) {
 	l := b.config.Load
 	l.Inflight, l.Duration, l.Values.Sizes = inflight, length, *b.sizes
-	loaded, cost, err := b.session.Slice(ctx, l)
+	run, err := b.session.AssessedSlice(ctx, l, load.Limits{Samples: SliceSamplesMin})
 	if err != nil {
 		return Slice{}, err
 	}
-	s := Slice{
-		Ops: loaded.Ops, OpsPerSec: loaded.OpsPerSecond, P50: loaded.Response.ValueAtQuantile(50),
-		P99: loaded.Response.ValueAtQuantile(99), Cost: cost, Failed: loaded.Failed + loaded.Unknown,
-	}
-	// A failure of the system comes first, so that it is reported even if the machine also disturbed the measurement.
-	timed := result.New(loaded, load.Limits{Samples: SliceSamplesMin})
-	b.config.Record(&timed.Config)
-	timed.Env = b.Describe().Env
-	timed.Cost = cost
-	s.Run = timed
-	b.session.SetBreakdown(timed)
-	s.Breakdown = timed.Breakdown
-	reasons := timed.Validity.All()
+	b.config.Record(&run.Config)
+	run.Env = b.Describe().Env
+	b.session.SetBreakdown(run)
+	t, why := &run.Throughput, run.Validity.Judge().Why
+	s := Slice{Ops: t.Ops, OpsPerSec: t.OpsPerSec, P50: run.Latency.Response.P50, P99: run.Latency.Response.P99,
+		Cost: run.Cost, Failed: t.Failed + t.Unknown, Breakdown: run.Breakdown, Run: run}
 	if s.Failed > 0 { // an old release's compare reads the number from this text
-		reasons = []reason.Reason{reason.OperationsFailed.New("%d operations failed or have an unknown outcome", s.Failed)}
+		why = reason.OperationsFailed.New("%d operations failed or have an unknown outcome", s.Failed)
 	}
-	if len(reasons) > 0 {
-		why := reasons[max(0, slices.IndexFunc(reasons, func(r reason.Reason) bool { return r.Code.BySystem() }))]
-		s.Code, s.Invalid = why.Code, why.Text
-	}
+	s.Code = why.Code
+	s.Invalid = why.Text
 	return s, ctx.Err()
 }
 
 // Measure runs a slice in which each of the first clients keeps inflight operations in flight, of which the given share
-// are reads. It returns a record in which only the load's figures and the validity are set. Unlike SliceOf, it also
-// checks whether the machine was busy.
+// are reads. It returns a record in which only the load's figures and the validity are set.
 func (b *Testbed) Measure(ctx context.Context, clients, inflight int, reads float64,
 	length time.Duration) (*result.Result, error) {
 	l := b.config.Load

@@ -205,7 +205,7 @@ func (s *Sets) timed(t result.Metric, va, vb []float64, level, threshold float64
 		}
 		e = s.widened(stats.Paired(lb, level))
 	} else {
-		e = stats.Unpaired(la, lb, level)
+		e = s.widened(stats.Unpaired(la, lb, level))
 	}
 	m.A, m.B = summary(va), summary(vb)
 	m.P = number(benchmath.AssumeNothing.Compare(sample(va), sample(vb)).P)
@@ -216,6 +216,9 @@ func (s *Sets) timed(t result.Metric, va, vb []float64, level, threshold float64
 	m.Lo, m.Hi, m.Confidence = number(math.Exp(e.Lo)), number(math.Exp(e.Hi)), e.Confidence
 	up, down := math.Log1p(threshold), math.Log1p(-min(threshold, 1))
 	m.Verdict = verdictOf(e.Lo > up, e.Hi < down, e.Lo >= down && e.Hi <= up, t.Higher)
+	if m.Verdict == Worse && s.handicapped(1, t) || m.Verdict == Better && s.handicapped(0, t) {
+		m.Verdict = Unclear
+	}
 	if t.Higher { // a decrease is a regression
 		m.Detectable = number(1 - math.Exp(-e.Detectable(-down)))
 	} else {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/stats"
 )
@@ -33,8 +32,8 @@ type tally struct {
 }
 
 // worse reports whether B goes wrong more often than A. If A never does, that needs no statistics: it is enough that
-// B certainly does twice, or in every run. Slices always need statistics, because they do not record whether the machine
-// was busy.
+// B certainly does twice, or in every run. Slices always need statistics, because one pause of the machine can fail
+// several of them.
 func worse(a, b tally, sliced bool) bool {
 	obvious := a.runs > 0 && a.bad == 0 && b.certain > 0 && (b.certain >= 2 || b.certain == b.runs)
 	return obvious && !sliced || significant(a, b)
@@ -44,37 +43,28 @@ func significant(a, b tally) bool {
 	return stats.MoreOften(a.bad, a.runs, b.bad, b.runs) <= significance
 }
 
-// failedLoad counts the runs in which each side failed the load. On a busy machine, a failure only counts if the sides
-// were paired, because only then did the other side face the same conditions.
-func (all attempts) failedLoad(paired bool, gates []string) (t [2]tally) {
+// failedLoad counts the runs in which each side failed the load. A failure on a busy machine counts only if the other
+// side faced the same conditions.
+func (all attempts) failedLoad(paired bool) (t [2]tally) {
+	s := Sets{A: all[0], B: all[1], Paired: paired}
 	for side, runs := range all {
-		other := median(measured(metricNamed(throughput), all[1-side]))
+		handicapped := s.handicapped(side, rate)
 		for _, r := range runs {
-			why := r.Validity.Reason(result.BySystem)
-			if why == "" && starved(r.Validity.First(result.BySetup).Code, r.Throughput.OpsPerSec, other, gates) {
-				why = starvedReason.Text
-			}
-			if why != "" && r.Validity.Busy && !paired {
+			j := r.Judge(rate)
+			if j.Cause == result.BySystem && j.Disturbed && handicapped {
 				continue
 			}
 			t[side].runs++
-			if why != "" {
-				t[side].bad, t[side].why = t[side].bad+1, why
-				if !r.Validity.Busy {
+			if j.Cause == result.BySystem {
+				t[side].bad++
+				t[side].why = j.Why.Text
+				if !j.Disturbed {
 					t[side].certain++
 				}
 			}
 		}
 	}
 	return t
-}
-
-var starvedReason = reason.RateNotSustained.New("the rate was not sustained: less than half of the other side's " +
-	"throughput, and too few operations for a measurement")
-
-// starved reports whether a measurement has too few samples because its side is much slower than the other one.
-func starved(code reason.Code, rate, other float64, gates []string) bool {
-	return code == reason.TooFewSamples && rate < other/2 && slices.Contains(gates, throughput)
 }
 
 // failedOps describes how B has more failed or unknown operations than A. It returns "" if it does not.
@@ -111,7 +101,7 @@ func (r *Report) conclude(s Sets, all attempts, o Options, sliced bool) {
 		return
 	}
 	gates := o.gates(all[0])
-	t := all.failedLoad(s.Paired, gates)
+	t := all.failedLoad(s.Paired)
 	counts := fmt.Sprintf("B failed the load in %d of %d runs, and A in %d of %d", t[1].bad, t[1].runs, t[0].bad,
 		t[0].runs)
 	if worse(t[0], t[1], sliced) {
@@ -135,7 +125,7 @@ func (r *Report) conclude(s Sets, all attempts, o Options, sliced bool) {
 			r.reason("%s is only a lower bound in %d of B's %d runs, because operations got no answer, or the fault or "+
 				"the run ended first; use a longer --fault and --duration, or another --gate", gate, short, len(s.B))
 		case compared:
-		case slices.Contains(TimeNames(), gate): // another system may report no CPU time
+		case gate == "cpu": // another system may report no CPU time
 			r.Notes = append(r.Notes, fmt.Sprintf("%s is not compared, because some runs did not measure it", gate))
 		default:
 			r.Verdict = Inconclusive
@@ -169,9 +159,9 @@ func (r *Report) fail(verdict, why string) {
 func (r *Report) explain(all attempts, t [2]tally, counts string) {
 	var disturbed, unfit []string
 	for _, run := range slices.Concat(all[0], all[1]) {
-		switch v := &run.Validity; {
-		case v.Verdict != result.Invalid:
-		case v.Busy || v.Disturbed():
+		switch v, j := &run.Validity, run.Judge(); {
+		case j.Cause == "":
+		case j.Disturbed:
 			disturbed = append(disturbed, strings.Join(v.Reasons, "; "))
 		default:
 			unfit = append(unfit, strings.Join(v.Reasons, "; "))
@@ -183,7 +173,7 @@ func (r *Report) explain(all attempts, t [2]tally, counts string) {
 		r.Cause, why = result.BySystem, counts+": "+cmp.Or(t[1].why, t[0].why)
 	case len(unfit) > len(disturbed):
 		r.Cause, why = result.BySetup, fmt.Sprintf("%d runs were invalid: %s", len(unfit), unfit[0])
-	case len(disturbed) > 0:
+	case len(disturbed) > 0 && min(len(all[0]), len(all[1])) >= RunsMin: // fewer runs decide nothing on any machine
 		r.Cause, why = result.ByMachine, fmt.Sprintf("the machine disturbed %d runs: %s", len(disturbed), disturbed[0])
 	default:
 		r.Cause = result.BySetup

@@ -30,13 +30,20 @@ func TestFailures(t *testing.T) {
 		}
 	}
 	fails := func(share float64) change {
-		return func(_ int, r *result.Result) { r.Throughput.Unknown = uint64(share * float64(r.Throughput.Ops)) }
+		return func(_ int, r *result.Result) {
+			r.Latency.Response.Count = int64(r.Throughput.Ops)
+			r.Throughput.Unknown = uint64(share * float64(r.Throughput.Ops))
+		}
 	}
 	fine := func(int, *result.Result) {}
 	busy := func(_ int, r *result.Result) {
 		r.Validity.Busy = true
 		r.Validity.Add(reason.RateNotSustained.New(behind))
 		r.Validity.Add(reason.MachineBusy.New("the machine was busy"))
+	}
+	short := func(_ int, r *result.Result) {
+		r.Latency.Response.Count = 40
+		r.Validity.Add(reason.TooFewSamples.New("too few samples: 40"))
 	}
 	crawls := func(_ int, r *result.Result) {
 		r.Throughput.OpsPerSec = 10
@@ -51,12 +58,12 @@ func TestFailures(t *testing.T) {
 	}{
 		"B cannot keep up":        {fine, every(1, behind), "", Regression, "", "B failed the load"},
 		"B sometimes cannot":      {fine, every(3, behind), "", Regression, "", behind},
-		"B crawls":                {fine, crawls, "", Regression, "", "less than half"},
+		"B crawls":                {fine, crawls, "", Regression, "", "throughput"},
 		"A cannot keep up":        {every(1, behind), fine, "", Inconclusive, result.BySystem, behind},
 		"neither keeps up":        {every(1, behind), every(1, behind), "", Inconclusive, result.BySystem, behind},
 		"busy machine":            {busy, busy, "", Inconclusive, result.ByMachine, "machine was busy"},
-		"late generator":          {fine, every(1, late), "", Inconclusive, result.ByMachine, late},
-		"runs too short":          {every(1, "too few samples"), fine, "", Inconclusive, result.BySetup, "too few"},
+		"late generator":          {fine, every(1, late), "", Inconclusive, result.ByMachine, "one side"},
+		"runs too short":          {short, fine, "", Inconclusive, result.BySetup, "too few"},
 		"B fails operations":      {fine, fails(0.01), "", Regression, "", "0.99% of B's"},
 		"B fails more operations": {fails(0.001), fails(0.01), "", Regression, "", "unknown outcome"},
 		"both fail as many":       {fails(0.001), fails(0.001), "", OK, "", ""},
@@ -92,7 +99,7 @@ func TestFailures(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, r := range []*Report{recorded, paired} {
-			if name == "late generator" && r.Paired { // pairs share the machine's noise, so they are kept
+			if name == "late generator" && r.Paired { // pairs share the machine's noise
 				c.verdict = OK
 				c.cause = ""
 				c.says = ""

@@ -13,6 +13,9 @@ const throughput = "throughput"
 // endless is the least value of a time that did not end, such as the latency of an unanswered operation.
 const endless = float64(result.NoAnswer)
 
+// rate is the figure by which a run enters a comparison. It needs no samples, so a side that crawls is compared too.
+var rate = metricNamed(throughput)
+
 // TimeNames returns the names of the figures that are gates by default, in an open or a closed loop. Options.Gates also
 // accepts every other name that result.ParseMetric does.
 func TimeNames() []string { return []string{throughput, "p50", "p99", "cpu"} }
@@ -50,12 +53,11 @@ func direction(m result.Metric) string {
 // measured returns the figure of each run that has it. A time that did not end counts as the length of its run, because
 // leaving it out would pass the worst outages.
 func measured(m result.Metric, runs []*result.Result) (all []float64) {
-	usual := slices.Contains(TimeNames(), m.Name) // these are never 0, and a valid run has enough samples for them
+	usual := slices.Contains(TimeNames(), m.Name) // these are never 0
 	for _, r := range runs {
 		v, ok := m.Of(r)
 		missing := !ok || usual && v <= 0
-		tooFewSamples := !usual && m.Shortfall(r) > 1
-		if missing || tooFewSamples {
+		if missing || !r.Judge(m).Usable() {
 			continue
 		}
 		if v >= endless {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -162,39 +163,39 @@ func shortfall(all []bench.Slice) float64 {
 	return median(short)
 }
 
-// unusable returns the reason why the setup kept a slice from measuring, if there is one.
-func unusable(s bench.Slice) reason.Reason {
-	if s.Code.ByMachine() || s.Code.BySystem() {
-		return reason.Reason{}
+// judge judges the timings of a slice. Its own Code is all that a Session without records reports.
+func judge(s bench.Slice) result.Judgement {
+	var v result.Validity
+	if s.Run != nil {
+		v = s.Run.Validity
 	}
-	return reasonOf(s)
+	if s.Code != "" {
+		v.Add(reason.Reason{Code: s.Code, Text: s.Invalid})
+	}
+	return v.Judge(rate, metricNamed("p50"))
 }
 
-func reasonOf(s bench.Slice) reason.Reason { return reason.Reason{Code: s.Code, Text: s.Invalid} }
-
-// assess returns a side's result without its timings. The result is invalid if the side failed the load in more than a
-// third of its slices.
-func (d *driver) assess(own, other []bench.Slice) *result.Result {
-	r := &result.Result{SchemaVersion: result.SchemaVersion, Validity: result.Validity{Verdict: result.Valid}}
-	failed, why := 0, reason.Reason{}
-	for i, s := range own {
-		var unknown uint64
-		if s.Run != nil {
-			unknown = s.Run.Throughput.Unknown
-		}
-		r.Throughput.Ops += uint64(ackedIn(s))
-		r.Throughput.Failed += s.Failed - unknown
-		r.Throughput.Unknown += unknown
-		if s.Code.BySystem() {
-			failed, why = failed+1, reasonOf(s)
-		} else if starved(s.Code, s.OpsPerSec, other[i].OpsPerSec, d.gates(nil)) {
-			failed, why = failed+1, starvedReason
+// pooledValidity returns the validity of a side's slices as one run. It failed the load, or was disturbed, if over a
+// third of them were.
+func pooledValidity(all []bench.Slice) result.Validity {
+	v := result.Validity{Verdict: result.Valid}
+	byCause := map[result.Cause][]reason.Reason{}
+	busy := 0
+	for _, s := range all {
+		j := judge(s)
+		byCause[j.Cause] = append(byCause[j.Cause], j.Why)
+		if s.Run != nil && s.Run.Validity.Busy {
+			busy++
 		}
 	}
-	if 3*failed > len(own) {
-		r.Validity.Add(why.Code.New("%d of %d slices failed: %s", failed, len(own), why.Text))
+	v.Busy = 3*busy > len(all)
+	for _, cause := range []result.Cause{result.BySystem, result.ByMachine} {
+		if why := byCause[cause]; 3*len(why) > len(all) {
+			widest := slices.MaxFunc(why, func(a, b reason.Reason) int { return cmp.Compare(a.Code.Disturbs(), b.Code.Disturbs()) })
+			v.Add(widest.Code.New("in %d of %d slices: %s", len(why), len(all), widest.Text))
+		}
 	}
-	return r
+	return v
 }
 
 // behind counts the slices of an open loop in which a side completed a much smaller share of its load than the other
@@ -213,46 +214,35 @@ func (d *driver) behind(all [2][]bench.Slice, side int) (n int) {
 }
 
 // combine turns the slices into one result per side. A slice that fell behind or completed few operations counts like
-// any other, because that is what a stall looks like. The round is invalid for a side that failed the load, or else for
-// both if more than a third of the pairs of slices are unusable.
+// any other, because that is what a stall looks like. A slice that shows nothing is left out with its counterpart.
 func (d *driver) combine(all [2][]bench.Slice) (pair [2]*result.Result, err error) {
 	var kept [2][]bench.Slice
-	var invalid, disturbed []reason.Reason
+	var why reason.Reason
 	for i, a := range all[0] {
 		b := all[1][i]
-		bad := cmp.Or(unusable(a), unusable(b))
-		switch {
-		case bad.Code != "":
-			invalid = append(invalid, bad)
-		case a.Code.ByMachine():
-			disturbed = append(disturbed, reasonOf(a))
-		case b.Code.ByMachine():
-			disturbed = append(disturbed, reasonOf(b))
-		}
-		if bad.Code == "" || bad.Code == reason.TooFewSamples {
-			kept[0], kept[1] = append(kept[0], a), append(kept[1], b)
+		switch ofA, ofB := judge(a), judge(b); result.BySetup {
+		case ofA.Cause:
+			why = ofA.Why
+		case ofB.Cause:
+			why = ofB.Why
+		default:
+			kept[0] = append(kept[0], a)
+			kept[1] = append(kept[1], b)
 		}
 	}
-	pair = [2]*result.Result{d.assess(all[0], all[1]), d.assess(all[1], all[0])}
-	for side, r := range pair {
-		if n := d.behind(all, side); 3*n > 2*len(all[side]) && r.Validity.Verdict == result.Valid {
+	for side, own := range all {
+		r := &result.Result{SchemaVersion: result.SchemaVersion, Validity: pooledValidity(own)}
+		if n := d.behind(all, side); 3*n > 2*len(own) {
 			r.Validity.Add(reason.RateNotSustained.New("the rate was not sustained: in %d of %d slices, the other side "+
-				"completed over a quarter more of its load", n, len(all[side])))
+				"completed over a quarter more of its load", n, len(own)))
 		}
+		if n := len(own) - len(kept[side]); 3*n > len(own) {
+			r.Validity.Add(why.Code.New("%d of %d slices are invalid: %s", n, len(own), why.Text))
+		}
+		pair[side] = r
+		err = errors.Join(err, pool(r, kept[side]))
 	}
-	blamed := pair[0].Validity.Verdict == result.Invalid || pair[1].Validity.Verdict == result.Invalid
-	if !blamed && 3*len(invalid) > len(all[0]) {
-		for _, r := range pair {
-			r.Validity.Add(invalid[0].Code.New("%d of %d slices are invalid: %s", len(invalid), len(all[0]),
-				invalid[0].Text))
-		}
-	} else if !blamed && 3*len(disturbed) > len(all[0]) {
-		for _, r := range pair {
-			r.Validity.Add(disturbed[0].Code.New("%d of %d slices were disturbed: %s", len(disturbed), len(all[0]),
-				disturbed[0].Text))
-		}
-	}
-	return pair, errors.Join(pool(pair[0], kept[0]), pool(pair[1], kept[1]))
+	return pair, err
 }
 
 // Open starts `binary slices args...` as the cluster of a side.

@@ -17,6 +17,7 @@ func pool(r *result.Result, all []bench.Slice) error {
 	for _, s := range all {
 		acked += ackedIn(s)
 		seconds += lengthOf(s)
+		addOutcomes(&r.Throughput, s)
 	}
 	if acked == 0 || seconds == 0 {
 		return nil
@@ -38,6 +39,7 @@ func pool(r *result.Result, all []bench.Slice) error {
 	}
 	if slices.ContainsFunc(all, func(s bench.Slice) bool { return s.Run == nil }) {
 		// A program's own Session may have no histograms. A stall still raises the mean of the percentiles.
+		r.Latency.Response.Count = int64(acked)
 		r.Latency.Response.P50 = int64(mean(func(s bench.Slice) float64 { return float64(s.P50) }))
 		r.Latency.Response.P99 = int64(mean(func(s bench.Slice) float64 { return float64(s.P99) }))
 		return nil
@@ -47,6 +49,20 @@ func pool(r *result.Result, all []bench.Slice) error {
 	r.Config = all[0].Run.Config
 	r.Env = all[0].Run.Env
 	return poolLatencies(r, all)
+}
+
+func addOutcomes(sum *result.Throughput, s bench.Slice) {
+	t := &result.Throughput{Failed: s.Failed}
+	if s.Run != nil {
+		t = &s.Run.Throughput
+	}
+	sum.Ops += uint64(ackedIn(s))
+	sum.Failed += t.Failed
+	sum.Unknown += t.Unknown
+	sum.Unsent += t.Unsent
+	sum.Expired += t.Expired
+	sum.FailedReads += t.FailedReads
+	sum.FailedWrites += t.FailedWrites
 }
 
 func costs(c *result.Cost) []*float64 {

@@ -93,13 +93,14 @@ func Recorded(a, b []*result.Result, force bool, o Options) (*Report, error) {
 		}
 	}
 	notes = append(notes, "recorded at different times: a change in the machine since then would look like a change in the program")
-	s := Sets{A: valid(a, "A", &notes), B: valid(b, "B", &notes)}
+	s := Sets{A: admit(a, "A", &notes), B: admit(b, "B", &notes)}
 	r := Evaluate(s, o)
 	r.Notes = append(notes, r.Notes...)
 	complete := func(runs []*result.Result) []*result.Result {
 		return slices.DeleteFunc(slices.Clone(runs), func(r *result.Result) bool { return r.Partial })
 	}
 	r.conclude(s, attempts{complete(a), complete(b)}, o, false)
+	r.weighDisturbance(s, 0)
 	return r, nil
 }
 
@@ -123,26 +124,20 @@ func hosts(runs []*result.Result) int {
 	return len(names)
 }
 
-func valid(runs []*result.Result, side string, notes *[]string) []*result.Result {
-	var out []*result.Result
-	invalid, why := 0, ""
+// admit returns the runs that enter the timings, and notes the others. It keeps a safety violation for Evaluate.
+func admit(runs []*result.Result, side string, notes *[]string) (kept []*result.Result) {
+	why := ""
 	for _, r := range runs {
-		switch {
-		case r.Violates():
-			out = append(out, r)
-		case r.Validity.Verdict == result.Invalid:
-			invalid, why = invalid+1, strings.Join(r.Validity.Reasons, "; ")
-		case r.Partial:
-			*notes = append(*notes, fmt.Sprintf("an interrupted run of %s is left out", side))
-		default:
-			out = append(out, r)
+		if j := r.Judge(rate); j.Usable() || r.Violates() {
+			kept = append(kept, r)
+		} else {
+			why = j.Why.Text
 		}
 	}
-	if invalid > 0 {
-		*notes = append(*notes, fmt.Sprintf("invalid runs of %s left out of the timings: %d; last reason: %s", side,
-			invalid, why))
+	if n := len(runs) - len(kept); n > 0 {
+		*notes = append(*notes, fmt.Sprintf("invalid runs of %s left out of the timings: %d; last reason: %s", side, n, why))
 	}
-	return out
+	return kept
 }
 
 // machineKind describes what hostsDiffer compares. Other tools keep a history under this text.

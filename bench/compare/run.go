@@ -179,9 +179,9 @@ func (d *driver) pairs(ctx context.Context) error {
 			return nil
 		}
 		d.attempts = attempts{append(d.attempts[0], pair[0]), append(d.attempts[1], pair[1])}
-		if d.usable(pair) {
+		if d.admit(pair) {
 			d.sets.A, d.sets.B = append(d.sets.A, pair[0]), append(d.sets.B, pair[1])
-		} else if n := d.attempts.failedLoad(true, d.gates(d.attempts[0])); significant(n[0], n[1]) {
+		} else if n := d.attempts.failedLoad(true); significant(n[0], n[1]) {
 			failed = true // B has failed, and more pairs would not change that
 		}
 		return nil
@@ -236,27 +236,30 @@ func (d *driver) violated(name string, pair [2]*result.Result) error {
 // extended lengthens the following measurements if the pair had too few samples, and reports whether it did. If B has
 // failed the load, or is far slower than A, it needs no more samples to be judged.
 func (d *driver) extended(pair [2]*result.Result) bool {
-	failed := attempts{pair[:1], pair[1:]}.failedLoad(true, d.gates(pair[:1]))
+	crawls := 2*pair[1].Throughput.OpsPerSec < pair[0].Throughput.OpsPerSec && slices.Contains(d.gates(pair[:1]), throughput)
+	if crawls || pair[1].Judge(rate).Cause == result.BySystem {
+		return false
+	}
 	shortfall := max(d.shortfall, pair[0].Shortfall(d.SLOs), pair[1].Shortfall(d.SLOs))
 	for _, name := range d.gates(pair[:1]) {
 		gate := metricNamed(name)
 		shortfall = max(shortfall, gate.Shortfall(pair[0]), gate.Shortfall(pair[1]))
 	}
-	if shortfall <= 1 || failed[1].bad > 0 || d.Extend == nil || !d.Extend(shortfall) {
+	if shortfall <= 1 || d.Extend == nil || !d.Extend(shortfall) {
 		return false
 	}
 	d.log("  too few samples; the next pairs are measured for longer")
 	return true
 }
 
-// usable reports whether both runs are valid or merely disturbed. It counts and logs invalid runs.
-func (d *driver) usable(pair [2]*result.Result) bool {
+// admit reports whether the pair enters the timings. It counts and logs the runs that do not.
+func (d *driver) admit(pair [2]*result.Result) bool {
 	ok := true
 	for side, r := range pair {
-		if r.Validity.Verdict == result.Invalid && !r.Validity.Disturbed() {
+		if j := r.Judge(rate); !j.Usable() {
 			ok = false
 			d.invalid[side]++
-			d.why = strings.Join(r.Validity.Reasons, "; ")
+			d.why = j.Why.Text
 			d.log("  %c is invalid, the pair is left out: %s", 'A'+side, d.why)
 		}
 	}

@@ -64,8 +64,12 @@ type TrendRun struct {
 	*result.Result
 }
 
-// commit names the source that the run measured: the user's own program if it used one, and paxbench otherwise.
+// commit names the source that the run measured: the user's own program if it used one, and paxbench otherwise. The
+// generator's commit says nothing about a running cluster or another system, so each such record stands for itself.
 func (r TrendRun) commit() string {
+	if r.Config.Cluster == bench.Remote || r.Config.System != "" && r.Program == nil {
+		return r.Name
+	}
 	commit, version, modified := r.Env.Commit, r.Env.Version, r.Env.Modified
 	if r.Program != nil || r.Config.Extra["program"] != "" { // old records have only the program's name
 		p := cmp.Or(r.Program, &result.Program{})
@@ -94,24 +98,24 @@ func TrendWith(metrics []string, runs []TrendRun, threshold float64, force bool)
 		Series: []Series{}}
 	var firsts []*result.Result           // the first run of each series
 	var usable []map[int][]*result.Result // the runs of each series, by commit
-	var left []string
+	var left, disturbed []string
 	for _, r := range runs {
 		commit := slices.Index(t.Commits, r.commit())
 		if commit < 0 {
 			commit, t.Commits = len(t.Commits), append(t.Commits, r.commit())
 		}
-		switch why := r.Validity.Reason(result.BySystem); {
+		switch j := r.Judge(rate); {
 		case r.Violates():
 			t.Failures = append(t.Failures, fmt.Sprintf("%s violated safety in %s", r.commit(), r.Name))
 			continue
-		case why != "" && !r.Validity.Busy:
-			t.Failures = append(t.Failures, fmt.Sprintf("%s failed the load in %s: %s", r.commit(), r.Name, why))
+		case j.Cause == result.BySystem && !j.Disturbed:
+			t.Failures = append(t.Failures, fmt.Sprintf("%s failed the load in %s: %s", r.commit(), r.Name, j.Why.Text))
 			continue
-		case !r.Partial && r.Validity.Disturbed():
-			left = append(left, r.Name)
-		case r.Partial || r.Validity.Verdict == result.Invalid:
+		case !j.Usable():
 			left = append(left, r.Name)
 			continue
+		case r.Judge().Disturbed:
+			disturbed = append(disturbed, r.Name)
 		}
 		i := slices.IndexFunc(firsts, func(first *result.Result) bool {
 			return settingsDiffer(first, r.Result) == nil && (force || hostsDiffer(&first.Env, &r.Env) == nil)
@@ -144,8 +148,12 @@ func TrendWith(metrics []string, runs []TrendRun, threshold float64, force bool)
 		}
 	}
 	if left != nil {
-		t.Notes = append(t.Notes, fmt.Sprintf("invalid or interrupted runs left out: %d; the last is %s. "+
-			"Figures that a disturbance does not affect are kept", len(left), left[len(left)-1]))
+		t.Notes = append(t.Notes, fmt.Sprintf("invalid or interrupted runs left out: %d; the last is %s", len(left),
+			left[len(left)-1]))
+	}
+	if disturbed != nil {
+		t.Notes = append(t.Notes, fmt.Sprintf("runs that the machine disturbed: %d; the last is %s. They count unless their "+
+			"commit has a quiet run, and can look like a move", len(disturbed), disturbed[len(disturbed)-1]))
 	}
 	if len(firsts) > 1 && !force && unlike(firsts[0], firsts) != nil {
 		t.Notes = append(t.Notes, "different kinds of machine have separate series; --force joins them")
@@ -182,10 +190,14 @@ var describedSettings = []string{"cluster", "system", "nodes", "mode", "fsync", 
 
 func (t *Trend) track(of result.Metric, runs map[int][]*result.Result) Track {
 	track := Track{Name: of.Name, Better: direction(of)}
-	disturbed := func(r *result.Result) bool { return of.Disturbed(&r.Validity) }
+	disturbed := func(r *result.Result) bool { return r.Judge(of).Disturbed }
 	var centers []float64
 	for commit := range t.Commits {
-		if v := measured(of, slices.DeleteFunc(slices.Clone(runs[commit]), disturbed)); v != nil {
+		v := measured(of, slices.DeleteFunc(slices.Clone(runs[commit]), disturbed))
+		if v == nil {
+			v = measured(of, runs[commit])
+		}
+		if v != nil {
 			p := TrendPoint{commit, summary(v)}
 			track.Points, centers = append(track.Points, p), append(centers, p.Center)
 		}

@@ -59,15 +59,38 @@ func (r *Report) refuseMix() {
 		"build both with this version of the module")
 }
 
-// disturbed returns the number of pairs that the machine disturbed, and the last reason.
-func (s *Sets) disturbed() (n int, why string) {
+// disturbed counts the pairs that the machine disturbed, or the runs if they are not paired.
+func (s *Sets) disturbed() tally {
+	if !s.Paired {
+		return disturbedIn(slices.Concat(s.A, s.B), figures()...)
+	}
+	t := tally{runs: len(s.A)}
 	for i := range s.A {
-		if reasons := slices.Concat(s.A[i].Validity.Reasons, s.B[i].Validity.Reasons); len(reasons) > 0 {
-			n++
-			why = reasons[0]
+		if pair := disturbedIn([]*result.Result{s.A[i], s.B[i]}, figures()...); pair.bad > 0 {
+			t.bad++
+			t.why = pair.why
 		}
 	}
-	return n, why
+	return t
+}
+
+// disturbedIn counts the runs in which the machine disturbed any of the figures.
+func disturbedIn(runs []*result.Result, figures ...result.Metric) tally {
+	t := tally{runs: len(runs)}
+	for _, r := range runs {
+		if j := r.Validity.Judge(figures...); j.Disturbed {
+			t.bad++
+			t.why = j.Why.Text
+		}
+	}
+	return t
+}
+
+// handicapped reports whether the machine disturbed a figure significantly more often on this side than on the other. The
+// machine can then explain that the side is worse. Paired runs share their conditions.
+func (s *Sets) handicapped(side int, m result.Metric) bool {
+	runs := attempts{s.A, s.B}
+	return !s.Paired && significant(disturbedIn(runs[1-side], m), disturbedIn(runs[side], m))
 }
 
 // widened stretches an interval by the share of disturbed pairs, to at most twice its width. On a quiet machine, the
@@ -75,8 +98,8 @@ func (s *Sets) disturbed() (n int, why string) {
 // three gates would fail one build in twenty. The stretch is at most a factor of 2, so that a build that is far slower in
 // every pair fails however much the pairs differ.
 func (s *Sets) widened(e stats.Estimate) stats.Estimate {
-	if n, _ := s.disturbed(); n > 0 && e.Finite() {
-		margin := min((e.Hi-e.Lo)/2*float64(n)/float64(len(s.A)), math.Ln2)
+	if t := s.disturbed(); t.bad > 0 && e.Finite() {
+		margin := min((e.Hi-e.Lo)/2*float64(t.bad)/float64(t.runs), math.Ln2)
 		e.Lo -= margin
 		e.Hi += margin
 	}
@@ -86,15 +109,30 @@ func (s *Sets) widened(e stats.Estimate) stats.Estimate {
 // weighDisturbance notes the disturbed pairs. If the verdict OK depends on them, it stands only if the first timed gate
 // rules out a regression of the size detect. That is the throughput or p50 by default. CPU time would miss an added wait.
 func (r *Report) weighDisturbance(s Sets, detect float64) {
-	disturbed, why := s.disturbed()
-	if disturbed == 0 {
+	t := s.disturbed()
+	if t.bad == 0 || r.Verdict == Violated {
 		return
 	}
-	r.Notes = append(r.Notes, fmt.Sprintf("the machine disturbed %d of %d pairs, which widen the intervals; last reason: %s",
-		disturbed, len(s.A), why))
+	unit, quiet := "pairs", t.runs-t.bad
+	if !s.Paired {
+		unit = "runs"
+		quiet /= 2
+	}
+	r.Notes = append(r.Notes, fmt.Sprintf("the machine disturbed %d of %d %s, which widen the intervals; last reason: %s",
+		t.bad, t.runs, unit, t.why))
+	for _, m := range r.Metrics {
+		of := metricNamed(m.Name)
+		unproved := s.handicapped(0, of) || s.handicapped(1, of) && m.Verdict == Unclear
+		if r.Verdict == OK && m.isTimedGate() && unproved {
+			r.Verdict = Inconclusive
+			r.Cause = result.ByMachine
+			r.reason("the machine disturbed one side far more often, which can cause or hide a change of %s; "+
+				"record both under the same conditions", m.Name)
+		}
+	}
 	first := slices.IndexFunc(r.Metrics, func(m Metric) bool { return m.isTimedGate() })
 	decided := first < 0 || r.Metrics[first].worstCase() <= max(detect, r.Metrics[first].limit(r.Threshold))
-	if r.Verdict == OK && len(s.A)-disturbed < RunsMin && r.Undecided != nil && !decided {
+	if r.Verdict == OK && quiet < RunsMin && r.Undecided != nil && !decided {
 		r.Verdict, r.Cause = Inconclusive, result.ByMachine
 		r.reason("the machine was too noisy to decide: %s", strings.Join(r.Undecided, ", "))
 	}

@@ -76,7 +76,7 @@ func TestTooShortToTheEnd(t *testing.T) {
 		return r, nil
 	}
 	r, err := Run(t.Context(), c)
-	if err != nil || r.Verdict != Inconclusive || !strings.Contains(strings.Join(r.Notes, "; "), "too few samples") {
+	if err != nil || r.Verdict != Inconclusive || !strings.Contains(strings.Join(r.Reasons, "; "), "too few samples") {
 		t.Errorf("%+v, %v", r, err)
 	}
 }
@@ -117,7 +117,7 @@ func TestMixedPrograms(t *testing.T) {
 
 // Disturbed pairs that are between 3 and 30 times slower must not stretch the interval until it includes 1.
 func TestWideningIsBounded(t *testing.T) {
-	disturbed := []*result.Result{{Validity: result.Validity{Reasons: []string{"busy"}}}}
+	disturbed := []*result.Result{{Validity: result.Validity{Reasons: []string{"the machine was busy"}}}}
 	s := Sets{A: disturbed, B: disturbed}
 	if e := s.widened(stats.Estimate{Lo: math.Log(3), Hi: math.Log(30)}); e.Lo < math.Log(1.4) || e.Lo >= math.Log(3) {
 		t.Errorf("the interval begins at a ratio of %.2f", math.Exp(e.Lo))

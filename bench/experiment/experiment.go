@@ -174,15 +174,8 @@ func afterRun(r *result.Result) error {
 	switch {
 	case r.Partial:
 		return bench.ErrInterrupted
-	case repeatable(r):
+	case r.Judge().Retry:
 		return rounds.ErrDisturbed
 	}
 	return nil
-}
-
-// repeatable reports whether a run may be replaced by a repetition: the machine disturbed it, and the cluster did
-// nothing wrong. Repeating any other run could hide a failure.
-func repeatable(r *result.Result) bool {
-	failed := !r.Injected() && (len(r.Faults) > 0 || r.Throughput.Failed+r.Throughput.Unknown > 0)
-	return r.Validity.Disturbed() && !r.Violates() && !failed
 }

@@ -237,7 +237,7 @@ func (s *search) run(rate float64) (*result.Result, error) {
 		c.Load.Seed += uint64(s.lab.runs)
 		c.Load.Duration = max(c.Load.Duration, s.length[rate])
 		r, err := s.lab.measure(s.ctx, c, false)
-		if err != nil || r.Partial || r.Violates() || c.Load.Ops > 0 || !isEvidence(r) || r.Refutes(c.SLOs) {
+		if err != nil || c.Load.Ops > 0 || !r.Judge(metricOf(FigureOps)).Usable() || r.Refutes(c.SLOs) {
 			return r, err
 		}
 		longer := result.Extend(c.Load.Duration, r.Shortfall(c.SLOs))
@@ -247,14 +247,6 @@ func (s *search) run(rate float64) (*result.Result, error) {
 		s.length[rate] = longer
 		s.lab.Log("%s/s: too few samples; measuring for %s", result.Count(rate), longer)
 	}
-}
-
-// isEvidence reports whether a run that meets the objectives shows that the cluster does. A disturbance only makes the
-// figures worse, and each percentile checks its own number of samples.
-func isEvidence(r *result.Result) bool {
-	return !slices.ContainsFunc(r.Validity.All(), func(why reason.Reason) bool {
-		return !why.Code.ByMachine() && why.Code != reason.TooFewSamples
-	})
 }
 
 // measure adds a run at p's rate. A miss on a busy machine is repeated, and counts once if the repetitions miss too.
@@ -313,7 +305,7 @@ func measured(r *result.Result, slos []result.SLO) Measured {
 			m.Missed = append(m.Missed, slo.Text)
 		}
 	}
-	m.Met = met && isEvidence(r)
+	m.Met = met && r.Judge(metricOf(FigureOps)).Usable() // each objective has checked its own samples
 	if !m.Met {
 		// Check whether the objectives would have been met without the queueing delay in the generator.
 		sent := *r

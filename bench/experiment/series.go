@@ -121,7 +121,7 @@ func (s series) measure(ctx context.Context, l *Lab, p *Point, retry bool, row *
 // keepsEarlier reports whether a disturbed run stays in place of its repetition. It compares only the disturbances,
 // because a choice by throughput or latency would flatter the figures.
 func keepsEarlier(c *bench.Config, earlier, repetition *result.Result) bool {
-	if !repeatable(repetition) {
+	if !repetition.Judge().Retry {
 		return false // it is undisturbed, or has a failure that must not be hidden
 	}
 	if c.ProfileDir != "" || c.History != "" {

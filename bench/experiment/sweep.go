@@ -280,7 +280,7 @@ func (s *Sweep) outdated(ctx context.Context, p *Point, r *result.Result) string
 		return "the node program, the adapter or the server has changed"
 	case r.Violates():
 		return ""
-	case !s.WholeRounds && (r.Validity.Busy || repeatable(r)):
+	case !s.WholeRounds && (r.Validity.Busy || r.Judge().Retry):
 		return "the machine disturbed that run"
 	case s.SameSeed && r.Seed != p.Config.Load.Seed:
 		return "it has another seed"

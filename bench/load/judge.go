@@ -34,7 +34,7 @@ type Limits struct {
 	Drift float64
 
 	// Faults indicates that faults were injected, which disables the checks that assume a steady run. A load with
-	// bursts is treated the same way.
+	// bursts is treated the same way. Result.Overload checks the rate of a load whose faults are known.
 	Faults bool
 }
 
@@ -64,7 +64,7 @@ func (r *Result) Judge(l Limits) (reasons, notes []string) {
 func (r *Result) Assess(l Limits) (reasons []reason.Reason, notes []string) {
 	l = l.withDefaults()
 	l.Faults = l.Faults || len(r.Config.Bursts) > 0
-	reasons = append(reasons, r.samples(l), r.saturated(l), r.paused(), r.late(l))
+	reasons = append(reasons, r.samples(l), r.saturated(), r.paused(), r.late(l))
 	for i, g := range r.Generators {
 		if used := g.CPU.Seconds() / r.Window.Seconds(); r.Window > 0 && used > busyCores*float64(g.Cores) {
 			reasons = append(reasons, reason.GeneratorCPU.New("generator saturated: process %d of %d "+
@@ -98,6 +98,7 @@ func (r *Result) Assess(l Limits) (reasons []reason.Reason, notes []string) {
 			r.Settled.Round(100*time.Millisecond)))
 	}
 	if !l.Faults {
+		reasons = append(reasons, r.Overload(nil)...)
 		reasons = append(reasons, r.little(l))
 		if first, last := r.Thirds(); first > 0 && math.Abs(last/first-1) > l.Drift {
 			notes = append(notes, fmt.Sprintf("not steady: the rate went from %.0f/s in the first third to %.0f/s in "+
@@ -122,7 +123,7 @@ func (r *Result) samples(l Limits) reason.Reason {
 }
 
 // saturated returns a reason to reject the run if an open loop fell too far behind its rate.
-func (r *Result) saturated(l Limits) reason.Reason {
+func (r *Result) saturated() reason.Reason {
 	c := &r.Config
 	if c.Rate == 0 {
 		return reason.Reason{}
@@ -137,24 +138,8 @@ func (r *Result) saturated(l Limits) reason.Reason {
 		return reason.Backlog.New("generator saturated: up to %d operations (%s) were due but had no outcome, "+
 			"and the limit is %d; lower --rate",
 			r.BacklogPeak, worth(r.BacklogPeak), c.BacklogMax)
-	case !l.Faults && !r.Partial && r.backlogGrowth() > max(0.1*c.Rate, 0.05*float64(r.Response.TotalCount())):
-		return reason.RateNotSustained.New("the rate was not sustained: when measurement ended, %d operations "+
-			"(%s) were due but had no outcome, so latencies depend on the length of the run; lower --rate",
-			r.BacklogEnd, worth(r.BacklogEnd))
 	}
 	return reason.Reason{}
-}
-
-// backlogGrowth returns the final backlog without the operations that were in flight after a tenth of the window. A
-// distant cluster always has a round trip's worth of the rate in flight, even if it keeps up.
-func (r *Result) backlogGrowth() float64 {
-	early := 0
-	for _, i := range r.Intervals {
-		if i.Start+i.Length <= int64(r.Window)/10 {
-			early = i.Outstanding
-		}
-	}
-	return float64(r.BacklogEnd) - float64(early)
 }
 
 // late returns a reason to reject the run if the generator itself delayed operations too much.

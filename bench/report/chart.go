@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/internal/base/plaintext"
 )
 
@@ -106,7 +107,12 @@ func (c *chart) body() (string, float64) {
 
 func (c *chart) grid(b *strings.Builder) {
 	free := math.Inf(1) // labels fit above this y
-	for _, t := range c.y.ticks(5) {
+	ticks := c.y.ticks(5)
+	if slices.ContainsFunc(c.lines, hasUnanswered) {
+		ticks = slices.DeleteFunc(ticks, func(t tick) bool { return c.py(t.value) < c.top+lineHeight })
+		ticks = append(ticks, tick{value: noAnswer, label: "no answer"})
+	}
+	for _, t := range ticks {
 		y := c.py(t.value)
 		fmt.Fprintf(b, `<line class="grid%s" x1="%s" y1="%s" x2="%g" y2="%s"/>`, minor(t), num(c.left), num(y),
 			plotRight, num(y))
@@ -258,7 +264,7 @@ func (c *chart) data() string {
 		fields := make([]string, 0, 2*len(l.points))
 		for _, p := range l.points {
 			y := "-"
-			if !math.IsNaN(p.y) {
+			if !math.IsNaN(p.y) && !experiment.Unfinished(p.y) {
 				y = strconv.FormatFloat(p.y, 'g', 4, 64)
 			}
 			fields = append(fields, strconv.FormatFloat(p.x, 'g', 6, 64), y)

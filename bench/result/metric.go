@@ -120,7 +120,7 @@ func (m Metric) Shortfall(r *Result) float64 {
 }
 
 // Disturbed reports whether the machine or the load generator disturbed this figure in a run with the validity v.
-func (m Metric) Disturbed(v *Validity) bool { return v.affects()&m.sensitivity() != 0 }
+func (m Metric) Disturbed(v *Validity) bool { return v.Judge(m).Disturbed }
 
 // sensitivity returns the kind of disturbance that changes the figure, or 0 for a count.
 func (m Metric) sensitivity() reason.Figures {

@@ -348,7 +348,7 @@ func TestSLOFigures(t *testing.T) {
 	r.Faults, r.Cost, r.Store = r.Faults[:1], Cost{CPU: 812}, &Store{Hits: 3, Misses: 1}
 	r.Faults[0].EndedDuring, r.Faults[0].FailedDuring = 10, 1
 	r.Nodes, r.Config.Nodes = []Node{{HeapBytesMax: 1 << 20}, {HeapBytesMax: 3 << 20}}, 2
-	r.Latency.Writes = &Latency{P99: 7e6, Count: 9999}
+	r.Latency.Writes = &Latency{P99: 7e6, Count: 100}
 	check := func(r *Result, cases map[string]string) {
 		t.Helper()
 		for text, want := range cases {
@@ -367,7 +367,7 @@ func TestSLOFigures(t *testing.T) {
 	check(r, map[string]string{
 		"failed<1%": "true 0.00765%", "unknown<0.01%": "false 0.0306%", "failed<1": "false 3",
 		"outage<1s": "true 612 ms", "failed_during<5%": "false 10%", "hit_rate>0.7": "true 75%",
-		"reads.p99<601ms": "true 600 ms", "writes.p99<5ms": "false 7.00 ms", "lag.mean<1ms": "false no answer",
+		"reads.p99<601ms": "true 600 ms", "writes.p99<5ms": "false no answer", "lag.mean<1ms": "false no answer",
 		"service.max<1s": "false no answer", "writes.p99.9<1h": "false nothing", "reads.p95<1h": "false nothing",
 		"cost_per_op.cpu_ns<1us": "true 812 ns", "cost_per_op.fsyncs<1": "false nothing",
 		"stages_ns.wal.p99<1s": "false nothing", "busiest_link.utilization<90%": "false nothing",

@@ -1,7 +1,6 @@
 package result
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"strconv"
@@ -9,7 +8,6 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/load"
-	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/internal/base/units"
 )
 
@@ -115,15 +113,15 @@ func (r *Result) Check(slos []SLO) (met bool) {
 
 // Excuses reports whether a disturbance of the run can explain that it missed s, which Check has filled in.
 func (r *Result) Excuses(s SLO) bool {
-	figure := reason.Throughput
+	figure := Metric{Unit: PerSecond} // a count of operations follows the rate
 	switch m := s.metric; {
 	case s.Unmeasured != "" && r.latencyFor(s).Count > 0: // too few samples
 	case s.Unmeasured != "" || m.Unit == Size && !strings.HasSuffix(m.Name, "_per_s"):
 		return false
-	default:
-		figure = cmp.Or(m.sensitivity(), figure)
+	case m.sensitivity() != 0:
+		figure = *m
 	}
-	return r.Validity.Disturbed() && r.Validity.affects()&figure != 0
+	return r.Judge(figure).Cause == ByMachine
 }
 
 // Shown formats the measured value with its unit. For an objective that was decoded from a record, it parses Text to

@@ -67,9 +67,7 @@ func (v *Validity) First(c Cause) reason.Reason {
 func (v *Validity) Reason(c Cause) string { return v.First(c).Text }
 
 // Disturbed reports whether the run is invalid only because the machine or the load generator disturbed it.
-func (v *Validity) Disturbed() bool {
-	return len(v.Reasons) > 0 && !slices.ContainsFunc(v.All(), func(r reason.Reason) bool { return !r.Code.ByMachine() })
-}
+func (v *Validity) Disturbed() bool { return v.Judge().Cause == ByMachine }
 
 func (v *Validity) affects() (all reason.Figures) {
 	for _, r := range v.All() {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/internal/runner"
+	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -85,6 +86,11 @@ func (s *downtime) periods(node int) []runner.Downtime {
 		all[i].Slack = sampleEvery
 	}
 	return slices.DeleteFunc(all, func(p runner.Downtime) bool { return p.From == 0 })
+}
+
+// Elected implements runner.Degraded.
+func (r *Subject) Elected() bool {
+	return slices.ContainsFunc(r.spent.nodes, func(n result.Node) bool { return n.Elections > 0 })
 }
 
 func tenths(d time.Duration) time.Duration { return d.Round(100 * time.Millisecond) }

@@ -37,25 +37,39 @@ func (r *Session) observedFaults(l *load.Result) []result.Fault {
 	if !r.config.Running || l.Timeline == nil || l.Ops == 0 || r.lost() != nil {
 		return nil
 	}
-	var down []Downtime
-	if s, ok := r.subject.(Degraded); ok {
-		down = s.Downtimes()
+	s, ok := r.subject.(Degraded)
+	if !ok {
+		return faultsIn(l, nil) // the stalls are all that is known about this system
 	}
-	return faultsIn(l, down)
+	faults := faultsIn(l, s.Downtimes())
+	if s.Elected() {
+		return faults
+	}
+	// While all nodes answer and the leaders stay, a stall is the service's own, and the nodes' stages explain it.
+	return slices.DeleteFunc(faults, isStall)
 }
 
-// explainBacklog reports whether the longest fault accounts for the load's final backlog. An overloaded cluster stalls too,
-// and that must not excuse a rate that it does not sustain.
-func explainBacklog(faults []result.Fault, l *load.Result) bool {
-	return slices.ContainsFunc(faults, func(f result.Fault) bool {
-		end := f.Healed
-		if end == result.Never {
-			end = int64(l.Window)
+// disruptions returns the periods in which the run's faults may have kept the cluster from its rate. Of mere stalls, only
+// the last one counts: an overloaded cluster stalls too, and one that keeps up has worked off the earlier ones.
+func disruptions(r *result.Result) (all []load.Stall) {
+	for i, f := range r.Faults {
+		if isStall(f) && i < len(r.Faults)-1 {
+			continue
 		}
-		length := time.Duration(end-f.At) + outageMin // some operations were in flight when it began
-		return l.Config.Rate == 0 || float64(l.BacklogEnd) <= l.Config.Rate*length.Seconds()
-	})
+		_, served := r.Outage(&f)
+		end := max(served, f.Healed+f.UnavailableAfterHeal)
+		if slices.Contains([]int64{served, f.Healed, f.UnavailableAfterHeal}, result.Never) {
+			end = r.Throughput.Window
+			if i+1 < len(r.Faults) && f.Healed != result.Never {
+				end = max(f.Healed, r.Faults[i+1].At)
+			}
+		}
+		all = append(all, load.Stall{Begin: f.At, End: end})
+	}
+	return all
 }
+
+func isStall(f result.Fault) bool { return f.Kind == result.Observed && f.Nodes == nil }
 
 // faultsIn returns the times and nodes of the load's faults, in order. result.MeasureFaults adds their effects.
 func faultsIn(l *load.Result, down []Downtime) (faults []result.Fault) {

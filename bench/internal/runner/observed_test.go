@@ -45,12 +45,53 @@ func TestObservedFaults(t *testing.T) {
 	}
 }
 
-// TestStallDoesNotExcuseOverload checks that a stall excuses only the backlog that can have built up during it.
-func TestStallDoesNotExcuseOverload(t *testing.T) {
-	l := &load.Result{Config: load.Config{Rate: 1000}, Window: 10 * time.Second, BacklogEnd: 3010}
-	for healed, want := range map[int64]bool{7.3e9: false, result.Never: true} {
-		if got := explainBacklog([]result.Fault{{At: 7e9, Healed: healed}}, l); got != want {
-			t.Errorf("a stall from 7 s to %d: got %v", healed, got)
+// TestFaultExcusesOnlyItsOwnBacklog checks that no fault hides an overload, and that an outage is not mistaken for one.
+func TestFaultExcusesOnlyItsOwnBacklog(t *testing.T) {
+	overload := []uint64{500, 1000, 1500, 2000, 2500, 3000}
+	stall := func(at int64) result.Fault { return result.Fault{Kind: result.Observed, At: at, Healed: at + 1e9} }
+	for name, c := range map[string]struct {
+		backlog    []uint64 // after each second
+		faults     []result.Fault
+		overloaded bool
+	}{
+		"a short fault":      {overload, []result.Fault{{At: 2e9, Healed: 2.1e9}}, true},
+		"a long fault":       {overload, []result.Fault{{At: 1e9, Healed: 5e9}}, true},
+		"stalls add up":      {[]uint64{0, 1000, 1000, 2000, 2000, 2000}, []result.Fault{stall(1e9), stall(3e9)}, true},
+		"a late stall":       {[]uint64{0, 1000, 0, 0, 0, 1000}, []result.Fault{stall(1e9), stall(5e9)}, false},
+		"catching up":        {[]uint64{0, 1000, 2000, 1800, 1600, 1400}, []result.Fault{{At: 1e9, Healed: 3e9}}, false},
+		"never served again": {[]uint64{0, 0, 0, 1000, 2000, 3000}, []result.Fault{{At: 3e9, Healed: 4e9, Outage: result.Never}}, false},
+	} {
+		l := &load.Result{Config: load.Config{Rate: 1000}, Window: 6 * time.Second, Response: load.NewHistogram()}
+		for i, n := range c.backlog {
+			l.Intervals = append(l.Intervals, load.Interval{Start: int64(i) * 1e9, Length: 1e9, Waiting: n})
+			l.BacklogEnd = n
+		}
+		r := &result.Result{Faults: c.faults, Throughput: result.Throughput{Window: 6e9}}
+		if got := l.Overload(disruptions(r)); (got != nil) != c.overloaded {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
+// answering is a running cluster whose nodes always answered.
+type answering struct {
+	Subject
+	elected bool
+}
+
+func (answering) Degraded() bool        { return false }
+func (answering) Downtimes() []Downtime { return nil }
+func (a answering) Elected() bool       { return a.elected }
+
+// TestOwnStallIsNoFault checks that a stall is a fault only if the leader changed, or the nodes cannot be asked.
+func TestOwnStallIsNoFault(t *testing.T) {
+	empty := load.NewHistogram()
+	l := &load.Result{Ops: 2, Window: 3 * time.Second, Response: empty, Reads: empty, Writes: empty, OwnLag: empty,
+		Timeline: &load.Timeline{Width: 1e9, Done: []uint32{1, 0, 1}}}
+	for subject, want := range map[Subject]int{answering{}: 0, answering{elected: true}: 1, nil: 1} {
+		r := &Session{config: &Config{Running: true}, subject: subject}
+		if got := r.observedFaults(l); len(got) != want {
+			t.Errorf("%+v: %+v", subject, got)
 		}
 	}
 }

@@ -18,7 +18,8 @@ func (r *Session) result() *result.Result {
 	degraded, ok := r.subject.(Degraded)
 	observed := r.observedFaults(r.loaded)
 	nodesDown := ok && degraded.Degraded()
-	out := result.New(r.loaded, load.Limits{Faults: len(c.Faults) > 0 || nodesDown || explainBacklog(observed, r.loaded)})
+	faulty := len(c.Faults) > 0 || nodesDown || len(observed) > 0
+	out := result.New(r.loaded, load.Limits{Faults: faulty})
 	out.Faults = observed
 	out.Name, out.Env, out.Limits, out.Cost, out.Hosts = c.Name, r.env, r.limits, w.cost, r.site.Report()
 	out.Link = w.link
@@ -32,6 +33,9 @@ func (r *Session) result() *result.Result {
 		out.Validity.Add(reason.HostLost.New("%v; the report covers the time until then", err))
 	}
 	r.faults(out)
+	if faulty {
+		out.Validity.Add(r.loaded.Overload(disruptions(out))...)
+	}
 	if r.lost() == nil { // a lost load host takes its timeline with it
 		out.Validity.Add(out.Contradictions()...)
 	}

@@ -73,6 +73,7 @@ func (r *Session) AssessedSlice(ctx context.Context, l load.Config, limits load.
 	r.window.span, r.window.hosts, r.window.cost = env.ReadUsage().Since(usage), measured(), cost
 	out := result.New(loaded, limits)
 	out.Link = r.window.link
+	out.Cost = cost
 	out.Validity.Add(out.Contradictions()...)
 	out.Throttling = r.site.Throttling(ctx)
 	r.assessCPU(out)

@@ -116,6 +116,8 @@ type Degraded interface {
 	Degraded() bool
 	// Downtimes returns the periods of that kind which began during the measurement.
 	Downtimes() []Downtime
+	// Elected reports whether a node won an election during the measurement.
+	Elected() bool
 }
 
 // Livelocked is a Subject with settings under which a livelock is expected.

@@ -176,7 +176,7 @@ func measureKnown(t *testing.T, p *Plan, options map[string]string, network prox
 			t.Fatalf("%+v", trial)
 		}
 	}
-	if i := slices.IndexFunc(r.flaws(), func(f flaw) bool { return f.Code == reason.Inconsistent }); i >= 0 &&
+	if i := slices.IndexFunc(r.flaws(), func(f flaw) bool { return f.Why.Code == reason.Inconsistent }); i >= 0 &&
 		!network.Shaped() {
 		t.Error(r.flaws()[i])
 	}

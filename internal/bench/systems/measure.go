@@ -192,7 +192,7 @@ func pointOf(l Load, run *result.Result) Point {
 	if n := t.Failed + t.Unknown; n > 0 {
 		run.Validity.Add(reason.OperationsFailed.New("%d operations failed or have an unknown outcome", n))
 	}
-	why := gravest(&run.Validity)
+	why := run.Validity.Judge().Why
 	p := Point{Load: l, OpsPerSec: t.OpsPerSec, P50: run.Latency.Response.P50, P99: run.Latency.Response.P99,
 		Invalid: why.Text, Code: why.Code, Link: run.Link}
 	if run.Unanswered("response") > 0 {
@@ -293,10 +293,9 @@ func (m *measurement) outage(ctx context.Context, o *Outage) error {
 	if o.judge(run); run.Violates() {
 		return nil
 	}
-	for _, why := range run.Validity.All() {
-		if why.Code != reason.TooFewSamples { // percentiles need many samples, but an outage does not
-			o.invalidate(why)
-		}
+	// The run ends early by design, so only its validity is judged.
+	if j := run.Validity.Judge(result.Metric{Name: "outage", Unit: result.Nanoseconds}); j.Cause != "" {
+		o.invalidate(j.Why)
 	}
 	for _, h := range run.Hosts {
 		if h.Failed != "" {

@@ -439,7 +439,7 @@ func (r *Record) sayFlaws(p *table.Page) {
 	count := map[flaw]int{}
 	invalid := map[flaw]int{} // for each figure, including the rounds that were only disturbed
 	key := func(f flaw) flaw {
-		if f.Code.ByMachine() {
+		if f.Usable() {
 			return flaw{}
 		}
 		return flaw{system: f.system, where: f.where}
@@ -454,10 +454,10 @@ func (r *Record) sayFlaws(p *table.Page) {
 	for _, f := range first {
 		if key(f) == (flaw{}) {
 			p.Say("NOTE", DisturbedNote+": %d. They count like the others, and the record says how badly each was "+
-				"disturbed. The first: %s, %s: %s", count[key(f)], f.system, f.where, f.Text)
+				"disturbed. The first: %s, %s: %s", count[key(f)], f.system, f.where, f.Why.Text)
 			continue
 		}
-		why := f.Text
+		why := f.Why.Text
 		if disturbed := invalid[key(f)] - count[key(f)]; disturbed > 0 {
 			why = fmt.Sprintf("%d disturbed by the machine, %d for another reason (the first: %s)", disturbed,
 				count[key(f)], why)

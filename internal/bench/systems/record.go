@@ -225,7 +225,7 @@ func (r *Record) Outcome() (verdict string, partial bool) {
 		return result.Violated, r.Partial
 	case slices.ContainsFunc(all, func(t Trial) bool { return t.Error != "" }):
 		return experiment.Failed, r.Partial
-	case slices.ContainsFunc(r.flaws(), func(f flaw) bool { return !f.Code.ByMachine() }):
+	case slices.ContainsFunc(r.flaws(), func(f flaw) bool { return !f.Usable() }):
 		return result.Invalid, r.Partial
 	}
 	return result.OK, r.Partial
@@ -234,13 +234,14 @@ func (r *Record) Outcome() (verdict string, partial bool) {
 // A flaw is one reason why a sample is invalid.
 type flaw struct {
 	system, where string
-	reason.Reason
+	result.Judgement
 }
 
 func (r *Record) flaws() (all []flaw) {
 	add := func(system, where string, p Point) {
 		if p.Invalid != "" {
-			all = append(all, flaw{system, where, reason.Read(p.Code, p.Invalid)})
+			v := result.Validity{Reasons: []string{p.Invalid}, Codes: []reason.Code{p.Code}}
+			all = append(all, flaw{system, where, v.Judge()})
 		}
 	}
 	for _, c := range r.Curves {
@@ -260,15 +261,10 @@ func (r *Record) flaws() (all []flaw) {
 		}
 	}
 	for _, o := range r.Outages {
-		why := gravest(&result.Validity{Reasons: o.Invalid, Codes: o.Codes})
+		why := (&result.Validity{Reasons: o.Invalid, Codes: o.Codes}).Judge().Why
 		add(o.System, o.Fault, Point{Invalid: why.Text, Code: why.Code})
 	}
 	return all
-}
-
-// gravest returns the reason that decides the verdict: a disturbance must not hide another kind.
-func gravest(v *result.Validity) reason.Reason {
-	return cmp.Or(v.First(result.BySystem), v.First(result.BySetup), v.First(result.ByMachine))
 }
 
 // Cell summarizes the rounds of one system at one load or under one fault.

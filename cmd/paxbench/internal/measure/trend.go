@@ -39,8 +39,8 @@ func newTrend(a *app) *cobra.Command {
 		Short: "Follow the timings over the records of many commits, and find where they moved",
 		Long: `trend reads the records of runs, and shows throughput, p50, p99, CPU time and any outage for each commit. A
 directory stands for the *.json files directly inside it. A record names the commit of your own --node-binary or
-adapter, or else paxbench's commit; if it names none, its file name is used. Runs with different settings form separate
-series.
+adapter, or else paxbench's commit; if it names none, or comes from 'paxbench load', its file name is used. Runs with
+different settings form separate series.
 
 With 6 or more commits, trend estimates the noise from the differences between neighboring commits. It reports a move
 where two or more commits in a row differ from those before by more than the noise and --threshold. The records were

@@ -1,0 +1,52 @@
+package load
+
+import (
+	"slices"
+
+	"github.com/paxbench/paxbench/bench/reason"
+)
+
+// Overload returns a reason if an open loop's backlog kept growing. It excuses what the backlog gained during the given
+// faults and its bursts, but no more, so that they cannot hide a rate that the cluster does not sustain anyway.
+func (r *Result) Overload(faults []Stall) []reason.Reason {
+	c := &r.Config
+	if c.Rate == 0 || r.Partial {
+		return nil
+	}
+	if r.saturated().Code != "" {
+		return nil // that reason says it already
+	}
+	for _, b := range c.Bursts {
+		faults = append(slices.Clip(faults), Stall{int64(b.At), int64(b.At + b.For)})
+	}
+	if r.backlogGrowth(faults) <= max(0.1*c.Rate, 0.05*float64(r.Response.TotalCount())) {
+		return nil
+	}
+	return []reason.Reason{reason.RateNotSustained.New("the rate was not sustained: when measurement ended, %d operations "+
+		"(%.1f s worth of the rate) were due but had no outcome, so latencies depend on the length of the run; lower --rate",
+		r.BacklogEnd, float64(r.BacklogEnd)/c.Rate)}
+}
+
+// backlogGrowth returns the final backlog, less its gain during the faults and the operations that were in flight after a
+// tenth of the window. A distant cluster always has a round trip's worth of the rate in flight, even if it keeps up.
+func (r *Result) backlogGrowth(faults []Stall) float64 {
+	var early, excused, previous float64
+	for _, i := range r.Intervals {
+		end := i.Start + i.Length
+		if end <= int64(r.Window)/10 {
+			early = float64(i.Outstanding)
+		}
+		backlog := float64(i.Outstanding) + float64(i.Waiting)
+		if end >= int64(r.Window) {
+			backlog = float64(r.BacklogEnd)
+		}
+		for _, f := range faults {
+			if f.Begin < end && f.End > i.Start {
+				excused += backlog - previous
+				break
+			}
+		}
+		previous = backlog
+	}
+	return float64(r.BacklogEnd) - early - max(excused, 0)
+}
