@@ -43,16 +43,17 @@ type ApplierTimes struct {
 
 // BatchWaits sums, by reason, the time that blocks of commands waited to be proposed.
 type BatchWaits struct {
-	Window   uint64 `json:"window"`   // Config.Window slots were in flight
-	Pipeline uint64 `json:"pipeline"` // fewer were, but the leader expected no gain from more
-	Link     uint64 `json:"link"`     // the links to a quorum were full
-	Delay    uint64 `json:"delay"`    // Config.BatchDelay
-	Clients  uint64 `json:"clients"`  // the leader waited for the clients of the previous batch
-	Disk     uint64 `json:"disk"`     // the log had too long a queue
-	Applier  uint64 `json:"applier"`  // the state machine had too long a queue
-	Memory   uint64 `json:"memory"`   // Config.MemoryBudget was used up
-	LogFull  uint64 `json:"log_full"` // only a snapshot could free space in the log
-	Protocol uint64 `json:"protocol"` // the protocol took no batch, as during a leadership transfer
+	Window   uint64 `json:"window"`             // Config.Window slots were in flight
+	Pipeline uint64 `json:"pipeline"`           // fewer were, but the leader expected no gain from more
+	Link     uint64 `json:"link"`               // the links to a quorum were full
+	Delay    uint64 `json:"delay"`              // Config.BatchDelay
+	Clients  uint64 `json:"clients"`            // the leader waited for the clients of the previous batch
+	Disk     uint64 `json:"disk"`               // the log had too long a queue
+	Applier  uint64 `json:"applier"`            // the state machine had too long a queue
+	Memory   uint64 `json:"memory"`             // Config.MemoryBudget was used up
+	LogFull  uint64 `json:"log_full"`           // only a snapshot could free space in the log
+	Protocol uint64 `json:"protocol"`           // the protocol took no batch, as during a leadership transfer
+	Interval uint64 `json:"interval,omitempty"` // Config.BatchInterval, or the interval under a CPU limit
 }
 
 // Tuning holds the settings that shape a node's performance, with their defaults filled in. See Config.
@@ -63,11 +64,18 @@ type Tuning struct {
 	Compress   bool          `json:"compress"`
 	Fsync      string        `json:"fsync"`
 	OnDisk     bool          `json:"on_disk"` // the state machine is a DiskStateMachine
+
+	BatchInterval string `json:"batch_interval,omitempty"` // such as "2ms", or empty if it follows the CPU limit
 }
 
 func (g *Group) tuning() Tuning {
 	c := &g.node.c
-	return Tuning{c.Window, c.BatchBytes, c.BatchDelay, c.Compress, c.Fsync.String(), g.store != nil}
+	t := Tuning{Window: c.Window, BatchBytes: c.BatchBytes, BatchDelay: c.BatchDelay, Compress: c.Compress,
+		Fsync: c.Fsync.String(), OnDisk: g.store != nil}
+	if gate := &g.node.gate; gate.Fixed() {
+		t.BatchInterval = time.Duration(gate.Interval()).String()
+	}
+	return t
 }
 
 // logTimes measures the writes of a node's log. Only the syncer calls add.
@@ -86,11 +94,12 @@ type activityBase struct {
 	at Activity
 }
 
-func (a *Activity) counters() [23]*uint64 {
+func (a *Activity) counters() [24]*uint64 {
 	t, w := &a.Applier, &a.Waits
 	return [...]*uint64{&a.Elapsed, &a.Requests, &a.Loop, &a.Batches, &a.FullBatches, &a.Log, &a.LogWrites, &a.LogBytes,
 		&t.Apply, &t.Query, &t.Commit, &t.Snapshot, &t.Other,
-		&w.Window, &w.Pipeline, &w.Link, &w.Delay, &w.Clients, &w.Disk, &w.Applier, &w.Memory, &w.LogFull, &w.Protocol}
+		&w.Window, &w.Pipeline, &w.Link, &w.Delay, &w.Clients, &w.Disk, &w.Applier, &w.Memory, &w.LogFull, &w.Protocol,
+		&w.Interval}
 }
 
 // activity returns the group's activity without RoundTrip.
@@ -105,7 +114,7 @@ func (g *Group) activity(reset bool) Activity {
 		Loop: l.BusyNanos.Load(), Applier: ApplierTimes(g.applier.Times()),
 		Batches: l.Batches.Load(), FullBatches: l.FullBatches.Load(),
 		Waits: BatchWaits{w.Window.Load(), w.Pipeline.Load(), w.Link.Load(), w.Delay.Load(), w.Clients.Load(),
-			w.Disk.Load(), w.Applier.Load(), w.Memory.Load(), w.LogFull.Load(), w.Protocol.Load()},
+			w.Disk.Load(), w.Applier.Load(), w.Memory.Load(), w.LogFull.Load(), w.Protocol.Load(), w.Interval.Load()},
 		Log: n.logTimes.nanos.Load(), LogWrites: n.logTimes.writes.Load(), LogFastest: n.logTimes.fastest.Load(),
 		LogBytes: n.wal.Stats().Bytes,
 	}

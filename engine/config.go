@@ -265,8 +265,16 @@ type Config struct {
 	BatchBytes int
 
 	// BatchDelay is how long a block may wait for more blocks to join its batch while other slots are in flight. The
-	// default is 0.
+	// default is 0. On a fast network, a single slot is in flight and the delay changes nothing; see BatchInterval.
 	BatchDelay time.Duration
+
+	// BatchInterval is the least time between two batches of this node, from 0 to 1s. It trades latency for CPU time and
+	// syncs. The first batch after a pause leaves at once, and so does a batch that is full or has 256 KiB. The batches of
+	// several groups leave together.
+	//
+	// If it is nil, a node that its CPU limit throttles chooses an interval of up to 8 ms, and any other node has none.
+	// new(time.Duration(0)) turns that off.
+	BatchInterval *time.Duration
 
 	// Compress compresses batches with S2 if that makes them smaller.
 	Compress bool
@@ -392,6 +400,9 @@ func (c *Config) validate() error {
 	needed := budget.Needed(c.Groups, c.BatchBytes)
 	fault(c.MemoryBudget < needed, "MemoryBudget of %d bytes is too small: need at least %d with Groups %d and BatchBytes %d",
 		c.MemoryBudget, needed, c.Groups, c.BatchBytes)
+	if d := c.BatchInterval; d != nil {
+		fault(*d < 0 || *d > time.Second, "BatchInterval of %v: need 0 to 1s, or nil to follow the CPU limit", *d)
+	}
 	fault(c.ClientsMax < 0, "ClientsMax %d is negative", c.ClientsMax)
 	fault(c.ClientsPerAddrMax < 0, "ClientsPerAddrMax %d is negative", c.ClientsPerAddrMax)
 	fault(c.SnapshotBytes < 0, "SnapshotBytes %d is negative", c.SnapshotBytes)

@@ -72,6 +72,7 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 		ApplyBacklog: l.ApplyBacklog, TailBytes: l.TailBytes, FirstToken: n.randomID(), Quorums: c.Quorums,
 		BusyGroups: l.BusyGroups, Load: &n.busy, ClusterID: c.Cluster, Budget: *b, Auxiliary: c.Auxiliary,
 		Requests: g.requests, Applier: g.applier, Snapshots: g.snapshots, Log: g.log, Routine: n.routine,
+		Gate: &n.gate,
 		Stages: replica.Stages{Queue: g.stages.queue, Batch: g.stages.batch, WAL: g.stages.wal, Quorum: g.stages.quorum,
 			Learn: g.stages.learn},
 	}

@@ -191,7 +191,6 @@ type sessionHost struct {
 func (h sessionHost) Reachable() error     { return h.g.reachable() }
 func (h sessionHost) Leader() wire.NodeID  { return h.g.loop.Leader() }
 func (h sessionHost) Fences() bool         { return h.n.admission.EntryLevel() >= feature.Fences }
-func (h sessionHost) SyncNanos() int64     { return h.n.syncNanos.Load() }
 func (h sessionHost) BatchInterval() int64 { return h.g.loop.BatchInterval() }
 
 func (h sessionHost) Propose(block *wire.Buffer, done Completion) (_ wire.Status, repeats bool) {

@@ -74,6 +74,9 @@ type Metrics struct {
 	Activity Activity `json:"activity"`
 	Tuning   Tuning   `json:"tuning"`
 
+	CPULimit           CPULimit `json:"cpu_limit,omitzero"`
+	BatchIntervalNanos int64    `json:"batch_interval_ns,omitempty"` // the current one; see Config.BatchInterval
+
 	PerCommand CommandStages `json:"per_command"`
 
 	Instances *Instances `json:"instances,omitempty"` // nil in multi mode

@@ -16,10 +16,13 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/aligned"
+	"github.com/paxbench/paxbench/engine/internal/clock"
 	"github.com/paxbench/paxbench/engine/internal/commit"
+	"github.com/paxbench/paxbench/engine/internal/cpulimit"
 	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/forward"
 	"github.com/paxbench/paxbench/engine/internal/handover"
+	"github.com/paxbench/paxbench/engine/internal/pacing"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/internal/sched"
@@ -61,6 +64,8 @@ type Node struct {
 	loopsDone chan struct{}    // closed when the loops have shut down
 	pool      sched.Pool       // runs the appliers and the snapshot receivers
 	busy      replica.Load
+	gate      pacing.Gate // keeps the batch interval
+	cpu       cpulimit.Watch
 
 	admission *admission.Controller // decides whether the node votes, and which peers it listens to
 
@@ -136,6 +141,7 @@ func Open(c Config) (*Node, error) {
 	n.monitor.start(&c)
 	n.speed.start(n, handover.Interval)
 	n.headroom.init(n)
+	n.gate.Fix(c.BatchInterval)
 	n.server, n.relay = n.newServer(), n.newRelay()
 	if c.Groups > groupsLogged {
 		n.routine = slog.LevelDebug
@@ -265,6 +271,9 @@ func (n *Node) start(cores []*paxos.Replica) {
 	n.background.Go(n.runAdmission)
 	n.background.Go(n.speed.run)
 	n.headroom.start()
+	if !clock.Virtual() {
+		n.background.Go(n.watchCPULimit)
+	}
 	if slices.ContainsFunc(n.groups, func(g *Group) bool { return g.applier.Clocked() }) {
 		n.background.Go(n.watchTime)
 	}
@@ -545,5 +554,7 @@ func (n *Node) readMetrics(m *Metrics, reset bool) {
 	m.PeerInvalid += n.invalid.Load()
 	m.Busy += n.server.Busy.Load()
 	m.ClientInvalid = n.server.Invalid.Load()
+	m.CPULimit = readCPULimit(&n.cpu)
+	m.BatchIntervalNanos = n.gate.Interval()
 	m.UptimeNanos = uint64(time.Since(n.started))
 }

@@ -230,6 +230,13 @@ func (n *Node) measureNode(m *measurements) {
 	m.gauge("certificate_until_seconds", float64(about.CertificateUntil),
 		"Unix time at which the node's certificate expires; 0 without TLS.")
 	m.certificate(about.Certificate)
+	cpu := n.cpu.Limit()
+	m.gauge("cpu_limit_cores", cpu.Cores, "CPU limit of the node's cgroup; 0 if there is none.")
+	m.counter("cpu_periods_total", uint64(cpu.Periods), "Periods of the CPU limit in which the cgroup has run.")
+	m.counter("cpu_throttled_periods_total", uint64(cpu.ThrottledPeriods),
+		"Periods in which the cgroup used up its CPU limit, and the kernel stopped it.")
+	m.gauge("batch_interval_seconds", time.Duration(about.BatchIntervalNanos).Seconds(),
+		"Least time between two small batches: the setting, or what the node has chosen under its CPU limit.")
 	m.gauge("peers", float64(net.PeersIn), "Other nodes that are connected to this one.")
 	m.gauge("clients", float64(net.Clients), "Clients that are connected.")
 	m.counter("log_waits_total", n.waiting.times.Load(),

@@ -35,6 +35,13 @@ type NodeStatus struct {
 	HandoverReason   string `json:"handover_reason,omitempty"`
 	HandoverAgeNanos int64  `json:"handover_age_ns,omitempty"`
 
+	// CPULimitCores is the CPU limit of the node's cgroup, or 0. CPUThrottled is the share of the limit's periods in which
+	// the kernel has stopped the node, during 5 recent seconds. BatchIntervalNanos is the current interval; see
+	// Config.BatchInterval.
+	CPULimitCores      float64 `json:"cpu_limit_cores,omitempty"`
+	CPUThrottled       float64 `json:"cpu_throttled,omitempty"`
+	BatchIntervalNanos int64   `json:"batch_interval_ns,omitempty"`
+
 	// TimeAheadNanos is how far the replicated time is ahead of the node's clock, if that is a minute or more. See
 	// Group.ResetTime.
 	TimeAheadNanos int64 `json:"time_ahead_ns,omitempty"`
@@ -106,6 +113,7 @@ func (n *Node) about(g *Group) NodeStatus {
 		LogDiskBytes: files.Size, StartsAlone: n.admission.StartsAlone(), TimeAheadNanos: int64(n.timeAhead()),
 		Level: n.admission.Levels().Level, LevelSupported: identity.Level,
 		StateMachineVersionSupported: n.c.StateMachineVersion, HoldUpgrade: n.c.HoldUpgrade,
+		CPULimitCores: n.cpu.Limit().Cores, CPUThrottled: n.cpu.Throttled(), BatchIntervalNanos: n.gate.Interval(),
 	}
 	s.StartsAlone = s.StartsAlone || hidden.In(&n.c).StartsAlone
 	if g != nil {

@@ -52,7 +52,7 @@ type gridCell struct {
 	alone           time.Duration // the latency of a single write
 }
 
-func newGridCell(t *testing.T, shape gridShape, roundTrip, sync time.Duration) *gridCell {
+func newGridCell(t *testing.T, shape gridShape, roundTrip, sync time.Duration, more ...func(*Config)) *gridCell {
 	c := newCluster(t, shape.nodes, false, func(c *Config) {
 		withNull(c)
 		c.Tick = 0
@@ -64,6 +64,9 @@ func newGridCell(t *testing.T, shape gridShape, roundTrip, sync time.Duration) *
 			disk.sync /= 10
 		}
 		c.FS = disk
+		for _, configure := range more {
+			configure(c)
+		}
 	})
 	c.Net.SetFault(transport.Fault{DelayMin: roundTrip / 2, DelayMax: roundTrip / 2})
 	cell := &gridCell{t: t, groups: c.Nodes[1].groups, roundTrip: roundTrip, sync: sync, equalDisks: shape.fastDisks == nil}

@@ -109,6 +109,7 @@ type DriverConfig struct {
 // driverTuning holds the settings that are only for package sim.
 type driverTuning = hidden.Field[struct {
 	SpeedInterval time.Duration // how often the voters compare their speeds, or 0 for the default
+	BatchInterval time.Duration // the one that the node has chosen under a CPU limit
 }]
 
 // TransferRetry is the interval, in nanoseconds, at which to call GroupDriver.Transfer with retry set.
@@ -130,6 +131,8 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 	}
 	d.n.divideMemory(dc.Limits)
 	d.n.monitor.start(&c)
+	d.n.gate.Fix(c.BatchInterval)
+	d.n.gate.Adapt(hidden.Get(&dc.driverTuning).BatchInterval)
 	d.n.speed.start(d.n, cmp.Or(hidden.Get(&dc.driverTuning).SpeedInterval, handover.Interval))
 	d.n.headroom.init(d.n)
 	d.n.server, d.n.relay = d.n.newServer(), d.n.newRelay()

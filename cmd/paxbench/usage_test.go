@@ -432,7 +432,7 @@ var reviewed = map[string]string{
 		max-clients max-clients-per-addr strict-torn-tail peer-domain hold-upgrade shortage-warn-only
 		plain-too procs ready log-format http pprof with-parent with-disk-control mode backoff learn quorum auxiliary sm
 		fsync batch-bytes batch-delay window compress snapshot-bytes retain-bytes lease groups store kv-http segment-bytes
-		memory-budget join-via join-as-replica
+		batch-interval memory-budget join-via join-as-replica
 		kv-quota kv-auto-compact election-timeout keep-slow-leader`,
 	"status":    "targets cluster-id tls watch may-stop format",
 	"members":   "targets cluster-id tls group replica ensure peer-domain timeout format",

@@ -44,6 +44,9 @@ type Knobs struct {
 	strict     bool // whether they run with Config.StrictTornTail
 	grows      bool // whether two voters are added before the fault phase, and the members stay the same during it
 
+	fixedInterval *time.Duration // Config.BatchInterval
+	cpuInterval   time.Duration  // the batch interval that the nodes have chosen under a CPU limit
+
 	IDs          []wire.NodeID // the IDs of those nodes as they join, the initial ones ascending; the default is 1 to Most
 	AnyOrder     bool          // the IDs of joining nodes do not ascend, and those nodes are configured with no member
 	ReplicaFirst bool          // whether a read replica is added before the faults begin
@@ -249,6 +252,20 @@ func (k *Knobs) pickOrder(seed uint64) {
 
 // orderStream selects the random stream that pickOrder uses.
 const orderStream = 0x04de
+
+// pickInterval gives a fifth of the schedules a batch interval, half of them from each source.
+func (k *Knobs) pickInterval(seed uint64) {
+	r := rand.New(rand.NewPCG(seed, intervalStream))
+	switch r.IntN(10) {
+	case 0:
+		k.fixedInterval = new(pick(r, time.Millisecond, 8*time.Millisecond, 30*time.Millisecond))
+	case 1:
+		k.cpuInterval = pick(r, 2*time.Millisecond, 8*time.Millisecond)
+	}
+}
+
+// intervalStream selects the random stream that pickInterval uses.
+const intervalStream = 0x1a7e
 
 // hasGaps reports whether the node IDs are not simply 1, 2, 3 and so on.
 func (k *Knobs) hasGaps() bool { return int(slices.Max(k.IDs)) != len(k.IDs) }

@@ -140,7 +140,7 @@ func (p *proc) config(bootstrap bool) engine.Config {
 		Seed: p.w.o.Seed + uint64(p.runID)<<32 + 1,
 		Mode: k.Mode, Backoff: k.Backoff, Learn: k.Learn, Quorums: k.Quorums, Auxiliary: k.Auxiliary, Lease: k.Lease,
 		LeaseDrift: drift(k.Lease), Groups: k.Groups, Fsync: k.Fsync, Window: k.Window, BatchBytes: k.BatchBytes,
-		BatchDelay: k.BatchDelay, Compress: k.Compress, QueueBytes: k.QueueBytes,
+		BatchDelay: k.BatchDelay, BatchInterval: k.fixedInterval, Compress: k.Compress, QueueBytes: k.QueueBytes,
 		SnapshotBytes: k.SnapshotBytes, RetainBytes: k.RetainBytes, AcceptTornTail: p.acceptTorn && !p.rejoin,
 		Rejoin: p.rejoin, Unattended: unattended, StrictTornTail: k.strict, StretchLog: p.w.o.Seed%3 == 0,
 		StateMachineVersion: p.build, HoldUpgrade: p.holdsUpgrade(), Logger: p.logger(),
@@ -264,6 +264,7 @@ func (p *proc) driverConfig() engine.DriverConfig {
 		Chosen: func(g wire.GroupID, s wire.Slot, b wire.Ballot, v wire.Batch) { w.oracles[g-1].delivered(p, s, b, v) },
 	}
 	hidden.In(&config).SpeedInterval = 2 * w.k.Tick // faults last too briefly for the default
+	hidden.In(&config).BatchInterval = w.k.cpuInterval
 	return config
 }
 

@@ -202,6 +202,7 @@ func newWorld(o Options) *world {
 		}
 		w.k.pickAdaptive(o.Seed)
 		w.k.pickStrict(o.Seed)
+		w.k.pickInterval(o.Seed)
 		if w.k.Upgrade { // the older build has no flow control
 			w.k.Bandwidth = max(w.k.Bandwidth, 100e6)
 		}

@@ -73,6 +73,7 @@ func withTuning(s nodeconfig.Settings, t engine.Tuning) nodeconfig.Settings {
 	s.Window = t.Window
 	s.BatchBytes = t.BatchBytes
 	s.BatchDelay = t.BatchDelay
+	s.BatchInterval = t.BatchInterval
 	s.Fsync = t.Fsync
 	s.Compress = "none"
 	if t.Compress {
@@ -92,6 +93,9 @@ func (r *Subject) recordSettings(out *result.Result) {
 		c.Fsync = s.Fsync
 		c.Compress = s.Compress
 		c.Procs = r.spent.procs
+		if s.BatchInterval != "" {
+			c.Extra["batch_interval"] = s.BatchInterval
+		}
 		if t.OnDisk {
 			c.Extra["store"] = "disk"
 		}
@@ -104,6 +108,9 @@ func (r *Subject) recordSettings(out *result.Result) {
 		if s := withTuning(nodeconfig.Settings{}, t); s.Fsync != "" {
 			text := fmt.Sprintf("fsync %s, window %d, batches up to %s, delay %s, compression %s", s.Fsync, s.Window,
 				result.Bytes(float64(s.BatchBytes)), s.BatchDelay, s.Compress)
+			if s.BatchInterval != "" {
+				text += ", interval " + s.BatchInterval
+			}
 			all = append(all, text)
 			nodes = append(nodes, fmt.Sprintf("node %d has %s", r.spent.nodes[i].Node, text))
 		}

@@ -39,7 +39,6 @@ type group struct{ *node }
 func (g group) Reachable() error     { return nil }
 func (g group) Leader() wire.NodeID  { return g.node.Leader(1) }
 func (g group) Fences() bool         { return g.fences }
-func (g group) SyncNanos() int64     { return int64(time.Millisecond) }
 func (g group) BatchInterval() int64 { return int64(time.Millisecond) }
 
 // hangs is a script entry for an attempt that is never completed. Another node takes over a second later.
@@ -216,13 +215,9 @@ func TestSessionStaysWithinItsLimits(t *testing.T) {
 // TestReturningCallersShareABlock counts the blocks of callers that call again at once. If a block did not wait for
 // them, they would take turns in two blocks. They stop at different times, which must not hold up the others.
 func TestReturningCallersShareABlock(t *testing.T) {
-	// With a constant latency, the gap between two blocks would end just as a reply arrives, and the scheduler would decide
-	// which comes first.
-	t.Run("reply first", func(t *testing.T) { testReturningCallers(t, -time.Nanosecond) })
-	t.Run("gap first", func(t *testing.T) { testReturningCallers(t, time.Nanosecond) })
-}
-
-func testReturningCallers(t *testing.T, drift time.Duration) {
+	// With a constant latency, the gap between two blocks would end just as a reply arrives. If it always ends first, only
+	// the leader can join the blocks; see the engine's TestPacingGrid.
+	const drift = -time.Nanosecond
 	synctest.Test(t, func(t *testing.T) {
 		const callers, calls = 8, 100
 		n := &node{stopping: make(chan struct{}), latency: time.Millisecond, drift: drift}

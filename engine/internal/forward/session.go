@@ -34,8 +34,6 @@ type Group interface {
 	Leader() wire.NodeID
 	// Fences reports whether every member supports blocks with a fence.
 	Fences() bool
-	// SyncNanos returns how long this node's last write and sync took.
-	SyncNanos() int64
 	// BatchInterval returns the shortest time between two batches on this node, in nanoseconds.
 	BatchInterval() int64
 	// Propose passes an encoded block to the leader. The caller keeps its reference, and must not change the block. If
@@ -77,11 +75,10 @@ type Session struct {
 	running bool  // the goroutine that runs run is active
 	// fence is above the first sequence number of every block with a command whose caller has got ErrUnknown. New blocks
 	// carry it, or that command could be executed after the caller's next one.
-	fence    wire.Seq
-	cause    error          // why the commands are waiting, or nil
-	linger   linger.Tracker // all callers count as one client
-	lockstep linger.Lockstep
-	portion  batching.Portion
+	fence   wire.Seq
+	cause   error          // why the commands are waiting, or nil
+	linger  linger.Tracker // all callers count as one client
+	portion batching.Portion
 
 	// The remaining fields belong to that goroutine. Times are in nanoseconds.
 	id   wire.SessionID // 0 if no session is open
@@ -176,7 +173,6 @@ func (s *Session) Do(ctx context.Context, cmd []byte) ([]byte, error) {
 	wasFull, last := s.full(), s.linger.Awaited(now) == 1
 	s.running, s.queue, s.queued, s.charged = true, append(s.queue, c), s.queued+len(cmd), s.charged+c.cost()
 	s.linger.Arrived(0, now)
-	last = s.lockstep.Arrived(1, now) || last
 	wake := last || len(s.queue) == 1 || s.full() != wasFull
 	s.mu.Unlock()
 	if wake {
@@ -336,7 +332,6 @@ func (s *Session) holdBack(now int64) int64 {
 	crowded := len(s.blocks) == wire.SessionBlocksMax || commands > 4*s.portion.Commands() ||
 		!s.learned && commands > s.portion.Commands() ||
 		s.portion.Expect(commands) > wire.SessionReplyBytesMax*3/4
-	lockstep := s.lockstep.Wait(now, s.attempts)
 	switch {
 	case len(s.queue) == 0, len(s.blocks) > 0 && (crowded || s.id == 0 || s.cannotFence()):
 		return int64(checkInterval)
@@ -344,8 +339,6 @@ func (s *Session) holdBack(now int64) int64 {
 		return 0
 	case s.linger.Awaited(now) > 0: // let the callers of the last block join the next one
 		return s.linger.Deadline() - now
-	case lockstep > 0:
-		return min(lockstep, int64(checkInterval))
 	case len(s.blocks) == 0:
 		return 0
 	}
@@ -436,7 +429,6 @@ func (s *Session) deliver(b *block, a *attempt) {
 	defer s.mu.Unlock()
 	if len(b.calls) > 0 {
 		s.linger.Replied(0, len(b.calls), now, s.latency)
-		s.lockstep.Replied(len(b.calls), now, s.latency, s.group.SyncNanos())
 		// A single small block says little about the results of all that are in flight.
 		if 2*s.sampled >= s.commands || s.sampledBytes >= wire.SessionReplyBytesMax/4 {
 			s.portion.Learn(s.sampled, s.sampledBytes)

@@ -9,6 +9,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/commit"
 	"github.com/paxbench/paxbench/engine/internal/flow"
+	"github.com/paxbench/paxbench/engine/internal/pacing"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -126,6 +127,7 @@ type Config struct {
 
 	Budget    budget.Budget // shared by all groups of the node
 	Load      *Load         // shared by all groups of the node
+	Gate      *pacing.Gate  // shared by all groups of the node
 	Requests  *request.Tracker
 	Applier   *apply.Applier
 	Snapshots *snapshotter.Keeper
@@ -147,7 +149,7 @@ type Counters struct {
 	Elections, Losses, Engaged, Handovers          aligned.Uint64
 	Prepared, Reproposed, Holes, FillNanos         aligned.Uint64
 	RecoveriesStarted, RecoveriesDone              aligned.Uint64
-	Batches, FullBatches, BusyNanos                aligned.Uint64
+	Batches, FullBatches, Commands, BusyNanos      aligned.Uint64
 	Waits                                          Waits
 }
 

@@ -159,7 +159,7 @@ func (l *Loop) dispatchChosen(chosen []paxos.Chosen) {
 			}
 			f.Learned = now
 			l.c.Stages.Quorum.Record(now - f.Proposed)
-			l.noteChosen(f)
+			l.pacer.chosen(l.now, f, l.host.SyncNanos())
 			own = f
 		}
 		l.apply(c, own)

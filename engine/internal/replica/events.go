@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/commit"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -66,13 +67,31 @@ func (l *Loop) put(e event) bool {
 }
 
 // putCommands is like put for an event with new commands. It does not wake a leader that could only queue them, because
-// its window is full or it waits for more clients. The vote that frees the window, or the last client, wakes it instead.
+// its window is full, or it waits for more clients or the batch interval. A vote, the last client or a timer wakes it.
 func (l *Loop) putCommands(e event) bool {
 	ok := l.mailbox.PutUrgent(e)
+	if e.kind == eventPropose && l.shared.growth.takes(e.block) {
+		return ok
+	}
 	if s := &l.shared.spareBlocks; s.Load() <= 0 || s.Dec() < 0 {
 		l.wake()
 	}
 	return ok
+}
+
+// growth publishes pacer.growth while a batch waits for the interval.
+type growth struct{ commands, bytes aligned.Int64 }
+
+func (g *growth) set(commands, bytes int) {
+	if commands != 0 || g.commands.Load() != 0 {
+		g.bytes.Store(int64(bytes))
+		g.commands.Store(int64(commands))
+	}
+}
+
+// takes counts a new block, and reports whether the batch goes on waiting with it.
+func (g *growth) takes(b wire.Block) bool {
+	return g.commands.Load() > 0 && g.commands.Sub(int64(b.Count())) > 0 && g.bytes.Sub(int64(len(b.Bytes()))) > 0
 }
 
 // wake makes sure that an iteration begins after this call.
@@ -91,6 +110,7 @@ func (l *Loop) takeEvents() {
 	if s.spareBlocks.Load() != 0 {
 		s.spareBlocks.Store(0)
 	}
+	s.growth.set(0, 0)
 	if s.spareVotes.Load() != 0 {
 		s.spareVotes.Store(0)
 	}
@@ -104,7 +124,11 @@ func (l *Loop) postponeEvents() {
 		return
 	}
 	l.shared.spareVotes.Store(uint64(l.chosen))
-	if n := l.spareBlocks(); n > 0 {
+	if l.pacer.intervalWait(l.now) > 0 {
+		l.shared.growth.set(l.pacer.growth())
+		return
+	}
+	if n := l.pacer.spareBlocks(l.now); n > 0 {
 		l.shared.spareBlocks.Store(n)
 	}
 }

@@ -12,6 +12,7 @@ import (
 type inflightQueue struct {
 	ring       []*request.Inflight // the length is a power of two
 	head, tail int                 // Invariant: 0 <= tail-head <= len(ring)
+	commands   int                 // in all batches
 }
 
 func newInflightQueue(window int) inflightQueue {
@@ -31,6 +32,7 @@ func (q *inflightQueue) push(f *request.Inflight) {
 	}
 	q.ring[i&(len(q.ring)-1)] = f
 	q.tail++
+	q.commands += f.Commands
 }
 
 func (q *inflightQueue) at(i int) *request.Inflight { return q.ring[i&(len(q.ring)-1)] }
@@ -45,8 +47,8 @@ func (q *inflightQueue) remove(s wire.Slot) *request.Inflight {
 		for ; i > q.head; i-- {
 			q.ring[i&(len(q.ring)-1)] = q.at(i - 1)
 		}
-		q.pop()
-		return f
+		q.ring[i&(len(q.ring)-1)] = f
+		return q.pop()
 	}
 	return nil
 }
@@ -58,5 +60,6 @@ func (q *inflightQueue) pop() *request.Inflight {
 	f := q.ring[i]
 	q.ring[i] = nil
 	q.head++
+	q.commands -= f.Commands
 	return f
 }

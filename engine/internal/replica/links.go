@@ -21,17 +21,3 @@ func (l *Loop) noteLinks() {
 
 // ticksUp converts d to ticks, rounding up.
 func (l *Loop) ticksUp(d time.Duration) int { return int((d + l.c.Tick - 1) / l.c.Tick) }
-
-// congestedSlots is the number of slots that a group may have in flight even if the links are full. So no group starves,
-// a link has a frame to go on with, and a vote is always due that will wake the loop.
-const congestedSlots = 2
-
-// window returns how many slots may be in flight. While the links to a quorum are full, commands wait in the batcher,
-// where they form larger batches, expire, or are refused as busy.
-func (l *Loop) window() int {
-	n := l.slotWindow()
-	if l.inflights.len() >= congestedSlots && l.core.Congested() {
-		return min(n, l.inflights.len())
-	}
-	return n
-}

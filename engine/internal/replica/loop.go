@@ -162,6 +162,8 @@ func New(c Config, h Host, cluster Cluster, m Monitor) *Loop {
 // The first iteration carries out the work that the core produced while loading the log.
 func (l *Loop) Start(core *paxos.Replica, backupSlot wire.Slot) {
 	l.core, l.backupSlot = core, backupSlot
+	l.pacer = pacer{c: &l.c, batcher: l.batcher, inflights: &l.inflights, fixedWindow: &l.shared.window,
+		congested: core.Congested}
 	l.clock.start(l.host.Now(), l.c.Tick)
 	l.publish(core.Status())
 	l.snapshots.Started(core.Status().Trimmed)
@@ -177,6 +179,14 @@ func (l *Loop) Deadline() int64 {
 	return l.NextTick()
 }
 
+// BatchDeadline returns the time at which the next batch stops waiting, unless only an event can end its wait.
+func (l *Loop) BatchDeadline() (nanos int64, ok bool) {
+	if !l.leading {
+		return 0, false
+	}
+	return l.pacer.deadline(l.now, l.gathering)
+}
+
 // Iterate runs one loop iteration: it handles all queued events and dispatches the core's output. The caller must then
 // call Flush. If tick is set, the iteration includes a tick, unless the group is quiescent.
 func (l *Loop) Iterate(tick bool) {
@@ -184,7 +194,10 @@ func (l *Loop) Iterate(tick bool) {
 	wokenAt := l.shared.wokenAt.Swap(0)
 	l.takeEvents()
 	l.now, l.lossReportsAtStart = l.host.Now(), l.lossReports
-	l.noteWakeup(wokenAt)
+	if wokenAt != 0 {
+		l.pacer.meter.Woken(l.now - wokenAt)
+		l.shared.interval.Store(l.pacer.meter.Interval())
+	}
 	if l.c.Lease > 0 {
 		// read the clock after taking the events, so the time is later than their arrival
 		l.core.Clock(l.host.LeaseTime())

@@ -17,7 +17,7 @@ func (l *Loop) waits() bool {
 	if !l.leading || l.core.Yielding() {
 		return false
 	}
-	return l.held != nil || l.gathering && l.slotDue() || l.ready()
+	return l.held != nil || l.gathering && l.pacer.slotDue(l.now) || l.pacer.ready(l.now)
 }
 
 // pump builds batches from the queued commands and proposes them, until no commands are ready or the limit on slots in
@@ -52,7 +52,7 @@ func (l *Loop) pump() {
 		}
 		l.gatherSlot()
 	}
-	for ; l.ready(); l.gatherSlot() {
+	for ; l.pacer.ready(l.now); l.gatherSlot() {
 		m := l.applier.NextStamp()
 		if !l.mayStamp(m) {
 			l.awaitsStamp = true
@@ -79,7 +79,8 @@ func (l *Loop) pump() {
 			l.Count.FullBatches.Inc()
 		}
 		l.Count.Batches.Inc()
-		l.noteSent(f, accept.Len())
+		l.pacer.sent(l.now, f, accept.Len())
+		l.Count.Commands.Add(uint64(f.Commands))
 		l.shared.proposedAt.Store(start)
 		l.c.Stages.Queue.Record(start - oldest)
 		l.c.Stages.Batch.Record(f.Proposed - start)
@@ -96,7 +97,7 @@ var noWaiter api.Completion = api.CompletionFunc(func(*api.Result) {})
 // due.
 func (l *Loop) gatherSlot() {
 	l.countUngathered()
-	if l.gathering && l.slotDue() {
+	if l.gathering && l.pacer.slotDue(l.now) {
 		l.gather(l.applier.Portion())
 		l.countUngathered()
 	}
@@ -157,7 +158,7 @@ func (l *Loop) propose(accept *wire.Buffer, f *request.Inflight) bool {
 // in the argument waiting.
 func (l *Loop) lost(proposed, waiting wire.Status) {
 	l.leading = false
-	l.pacer = pacer{}
+	l.pacer.pacerState = pacerState{}
 	for l.inflights.len() > 0 {
 		l.requests.FailInflight(l.inflights.pop(), proposed)
 	}
@@ -227,7 +228,8 @@ func (l *Loop) add(e *event) {
 		l.chargeBatches()
 		item := batching.Item[api.Completion]{Frame: e.frame, Block: e.block, Waiter: e.done, Expires: e.until}
 		if !l.memory.batches.Full() && l.batcher.Add(e.at, item) {
-			l.noteArrival(e.block, e.at)
+			l.arrived += e.block.Count()
+			l.pacer.queued(l.now, e.block, e.at)
 			return
 		}
 		l.requests.Count.Busy.Inc()

@@ -38,6 +38,7 @@ type shared struct {
 	lone        atomic.Bool    // requests come one at a time; see inline.go
 	claim       atomic.Int32   // written by Claim, wake and RunClaimed
 	spareBlocks atomic.Int32   // this many new blocks need not wake the loop; see postponeEvents
+	growth      growth         // blocks within it need not wake the loop either
 	spareVotes  aligned.Uint64 // votes up to this slot need not wake the loop; see postponeEvents
 	wantDurable atomic.Bool    // the syncer must wake the loop when it advances
 	wasBusy     atomic.Bool    // the applier was busy at the last call to WatchApplier

@@ -101,7 +101,7 @@ func (l *Loop) afterTicks(before uint64) {
 	st := l.core.Status()
 	l.publish(st)
 	l.noteApplier(st.Behind, st.Hung)
-	l.shared.windowNow.Store(int64(l.slotWindow()))
+	l.shared.windowNow.Store(int64(l.pacer.slots()))
 	l.mayPace = l.leading && l.monitor != nil && l.monitor.SupportQuiescence(l.monitor.Up())
 	l.proposeUUID()
 	l.checkLogFull()

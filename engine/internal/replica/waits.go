@@ -4,7 +4,7 @@ import "github.com/paxbench/paxbench/engine/internal/aligned"
 
 // Waits sums, by reason, the nanoseconds that blocks waited to be proposed. engine.BatchWaits explains the reasons.
 type Waits struct {
-	Window, Pipeline, Link, Delay, Clients, Disk, Applier, Memory, LogFull, Protocol aligned.Uint64
+	Window, Pipeline, Link, Delay, Clients, Disk, Applier, Memory, LogFull, Protocol, Interval aligned.Uint64
 }
 
 // waiting describes the blocks that the previous iteration could not propose.
@@ -31,7 +31,8 @@ func (l *Loop) noteWaits() {
 }
 
 func (l *Loop) waitReason() *aligned.Uint64 {
-	switch w, slots := &l.Count.Waits, l.inflights.len(); {
+	w := &l.Count.Waits
+	switch {
 	case l.ApplyBacklog() > l.c.ApplyBacklog:
 		return &w.Applier
 	case l.SyncBacklog() > l.c.SyncBacklog:
@@ -42,13 +43,17 @@ func (l *Loop) waitReason() *aligned.Uint64 {
 		return &w.LogFull
 	case l.held != nil || l.core.Yielding():
 		return &w.Protocol
-	case slots >= l.c.Window:
+	}
+	switch why, _ := l.pacer.hold(l.now); why {
+	case holdInterval:
+		return &w.Interval
+	case holdWindow:
 		return &w.Window
-	case slots >= l.slotWindow() || l.now < l.slotTime():
+	case holdPipeline:
 		return &w.Pipeline
-	case slots >= l.window():
+	case holdLink:
 		return &w.Link
-	case !l.batcher.Ready(l.now, slots, l.c.Window):
+	case holdDelay:
 		return &w.Delay
 	default:
 		return &w.Clients

@@ -199,7 +199,7 @@ func diagnose(found *admin.Found, seen *inspection, id wire.ClusterID, tls strin
 	s.Attention = s.findings(reached)
 	s.Notes = append(s.Notes, s.dropNotes()...)
 	s.Notes = slices.Concat(s.Notes, s.slowDisks(), s.handovers(), s.compactionNotes(), s.builds(), s.settingNotes(),
-		admin.AloneWarnings(all), s.unlistedVoterNotes())
+		s.cpuLimits(), admin.AloneWarnings(all), s.unlistedVoterNotes())
 	s.Repairs = s.repairs()
 	s.State = StateOK
 	switch {

@@ -18,7 +18,7 @@ import (
 // nodes can join. The quota is part of the replicated state, so a node needs no copy that could become outdated.
 var names = []string{
 	"groups", "sm", "quorum", "lease", "store", "kv-auto-compact", "prefer", "election-timeout", "window",
-	"batch-delay", "compress", "snapshot-bytes", "retain-bytes", "segment-bytes", "keep-slow-leader",
+	"batch-interval", "batch-delay", "compress", "snapshot-bytes", "retain-bytes", "segment-bytes", "keep-slow-leader",
 }
 
 // onlyReported lists the flags that are not inherited, but whose differences the status command shows. A command line without

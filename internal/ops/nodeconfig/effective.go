@@ -28,6 +28,7 @@ func Effective(s Settings, was, now *engine.Config) Settings {
 	follow(&s.SegmentBytes, was.SegmentBytes != now.SegmentBytes, cmp.Or(now.SegmentBytes, usual.SegmentBytes))
 	follow(&s.ElectionTimeout, electionTimeout(was) != electionTimeout(now), electionTimeout(now))
 	s.BatchDelay = now.BatchDelay
+	s.BatchInterval = formatBatchInterval(now.BatchInterval)
 	s.KeepSlowLeader = now.KeepSlowLeader
 	s.Lease = now.Lease
 	s.MemoryBudget = now.MemoryBudget

@@ -241,6 +241,9 @@ func Open(c NodeConfig, logger *slog.Logger, configure func(*engine.Config)) (*e
 		ElectionTicks: int(c.Settings.ElectionTimeout / tick), MemoryBudget: c.Settings.MemoryBudget,
 		KeepSlowLeader: c.Settings.KeepSlowLeader, ShortageWarnOnly: c.WarnOnly,
 	}
+	if config.BatchInterval, err = batchInterval(c.Settings.BatchInterval); err != nil {
+		return nil, fmt.Errorf("batch interval %q: %w", c.Settings.BatchInterval, err)
+	}
 	if err := c.Settings.protocol(&config); err != nil {
 		return nil, err
 	}

@@ -41,6 +41,8 @@ type Settings struct {
 	KeepSlowLeader bool `json:"keep_slow_leader,omitempty"`
 	// MemoryBudget is the memory that a node may use beside its state. If it is 0, serve derives it from its limit.
 	MemoryBudget int64 `json:"memory_budget,omitempty"`
+	// BatchInterval is the least time between two small batches, such as "2ms". If it is empty, it follows the CPU limit.
+	BatchInterval string `json:"batch_interval,omitempty"`
 }
 
 // DefaultSettings returns the settings that the benchmark uses by default. They are the engine's defaults, spelled out
@@ -117,10 +119,14 @@ func Table(s *Settings) setting.Table {
 		{Name: "batch-bytes", Value: &s.BatchBytes, Kind: setting.Size, Record: "batch_bytes",
 			Range: setting.Between(1, wire.BatchBytesMax, "64KiB to 1MiB is typical"),
 			Usage: "size at which a batch is closed; a batch is the value of one slot"},
+		{Name: "batch-interval", Value: setting.Parsed(&s.BatchInterval, parseBatchInterval), Default: "auto",
+			Kind: "duration", Suggest: []string{"auto", "0s", "2ms"}, Record: "extra.batch_interval",
+			Usage: "least time between two small batches, which trades latency for CPU time and syncs; the first batch " +
+				"after a pause leaves at once. auto is 0s, or up to 8ms on a node that its CPU limit would throttle"},
 		{Name: "batch-delay", Value: &s.BatchDelay, Record: "batch_delay",
 			Range: setting.Between(0, 10*time.Second, "0s sends immediately, and 1ms is already long"),
 			Usage: "how long a batch waits for more commands while other batches are in flight; an idle pipeline " +
-				"sends immediately"},
+				"sends immediately, so on a fast network only --batch-interval gives fewer batches"},
 		{Name: "compress", Value: &s.Compress, Choices: []string{"none", "s2"}, Record: "compress",
 			Usage: "compression for batches; a batch that does not shrink is left uncompressed"},
 		{Name: "memory-budget", Value: &s.MemoryBudget, Kind: setting.Size, Record: "extra.memory_budget",
@@ -159,4 +165,29 @@ func parseStore(text string) (string, error) {
 		return "", errors.New("choose from memory, disk")
 	}
 	return strings.TrimPrefix(text, "memory"), nil
+}
+
+// parseBatchInterval converts a value of --batch-interval to Settings.BatchInterval.
+func parseBatchInterval(text string) (string, error) {
+	d, err := batchInterval(text)
+	return formatBatchInterval(d), err
+}
+
+// batchInterval converts Settings.BatchInterval, or the flag's value, to the engine's field.
+func batchInterval(text string) (*time.Duration, error) {
+	if text == "" || text == "auto" {
+		return nil, nil
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil || d < 0 || d > time.Second {
+		return nil, errors.New("give 0s to 1s, such as 2ms, or auto for an interval that follows the CPU limit")
+	}
+	return &d, nil
+}
+
+func formatBatchInterval(d *time.Duration) string {
+	if d == nil {
+		return ""
+	}
+	return d.String()
 }

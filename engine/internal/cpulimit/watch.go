@@ -1,0 +1,116 @@
+package cpulimit
+
+import (
+	"sync"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/internal/pacing"
+	"github.com/paxbench/paxbench/internal/base/machine"
+)
+
+const (
+	stepEvery   = 200 * time.Millisecond // two of the kernel's usual periods
+	searchEvery = 5 * time.Second        // a limit may be added or moved while the node runs
+)
+
+// Work holds a node's totals since its start.
+type Work struct {
+	Commands  uint64 // that it has proposed
+	LogWrites uint64
+	CPU       time.Duration // of the process
+}
+
+// A Watch follows the CPU limit of this process. The zero value is ready to use. It is safe for concurrent use.
+type Watch struct {
+	mu        sync.Mutex
+	limiter   *machine.CPULimiter // nil if there is no limit
+	throttled float64             // see Throttled
+}
+
+// Limit returns the limit and the kernel's counters, which are all zero if there is no limit.
+func (w *Watch) Limit() machine.CPULimit {
+	w.mu.Lock()
+	limiter := w.limiter
+	w.mu.Unlock()
+	if limiter == nil {
+		return machine.CPULimit{}
+	}
+	return limiter.Read()
+}
+
+// Throttled returns the share of the periods in which the kernel has stopped the process, during a few recent seconds.
+func (w *Watch) Throttled() float64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.throttled
+}
+
+// Run sets the gate's interval, unless that is fixed, until stop is closed.
+func (w *Watch) Run(gate *pacing.Gate, work func() Work, stop <-chan struct{}) {
+	var g governor
+	w.search(machine.CPULimit{}, machine.CPULimit{})
+	last := reading{time.Now(), w.Limit(), work()}
+	searched := last
+	for {
+		pause := stepEvery
+		if last.limit.Cores == 0 {
+			pause = searchEvery
+		}
+		select {
+		case <-time.After(pause):
+		case <-stop:
+			return
+		}
+		now := reading{time.Now(), w.Limit(), work()}
+		if u, ok := now.since(last); ok {
+			g.step(u)
+		} else {
+			g = governor{}
+		}
+		gate.Adapt(g.interval)
+		if now.at.Sub(searched.at) >= searchEvery {
+			w.search(searched.limit, now.limit)
+			now.limit = w.Limit()
+			searched = now
+		}
+		last = now
+	}
+}
+
+// search finds the cgroup that limits the process, and publishes the throttling since the last search.
+func (w *Watch) search(was, now machine.CPULimit) {
+	limiter, limited := machine.FindCPULimiter(0)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.limiter = nil
+	if limited {
+		w.limiter = &limiter
+	}
+	w.throttled = 0
+	if was.Cores > 0 && now.Periods > was.Periods {
+		w.throttled = float64(now.ThrottledPeriods-was.ThrottledPeriods) / float64(now.Periods-was.Periods)
+	}
+}
+
+// reading holds the counters at one time.
+type reading struct {
+	at    time.Time
+	limit machine.CPULimit
+	work  Work
+}
+
+// since returns the usage between two readings. ok is false unless both are under the same limit.
+func (r reading) since(was reading) (u usage, ok bool) {
+	u = usage{
+		elapsed:   r.at.Sub(was.at),
+		used:      r.work.CPU - was.work.CPU,
+		throttled: r.limit.Throttled - was.limit.Throttled,
+		batches:   r.work.LogWrites - was.work.LogWrites,
+		commands:  r.work.Commands - was.work.Commands,
+	}
+	u.quota = time.Duration(r.limit.Cores * float64(u.elapsed))
+	if r.limit.HasUsed && was.limit.HasUsed { // other processes may share the quota
+		u.used = r.limit.Used - was.limit.Used
+	}
+	return u, r.limit.Cores > 0 && r.limit.Cores == was.limit.Cores
+}
