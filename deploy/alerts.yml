@@ -153,6 +153,12 @@ groups:
         annotations:
           summary: The leader of cluster {{ $labels.cluster }} changes frequently
           description: Writes pause during every leader change. Look for process pauses, slow disks and dropped connections.
+      - alert: PaxbenchLeaderHandedOver
+        expr: increase(paxbench_handovers_total[30m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.node }} of cluster {{ $labels.cluster }} was slow, and has handed over its leadership
+          description: "Run 'paxbench status' to see whether its links, disk or CPU were slow. The alert ends after 30 minutes, even if the node is still slow."
       # unconfirmed_address is left out, because every restart at a new IP address causes it until the name resolves again.
       # If it lasts, PaxbenchPeerUnreachable fires.
       - alert: PaxbenchPeerRefused

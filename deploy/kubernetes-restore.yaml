@@ -36,6 +36,12 @@ spec:
       nodeTaintsPolicy: Honor # or a tainted control plane counts as an empty machine, and a pod stays pending
       labelSelector:
         matchLabels: {app: paxbench-restore}
+    # The constraint above turns off the default spreading over zones. DoNotSchedule would need zone labels.
+    - maxSkew: 1
+      topologyKey: topology.kubernetes.io/zone
+      whenUnsatisfiable: ScheduleAnyway
+      labelSelector:
+        matchLabels: {app: paxbench-restore}
   containers:
     - name: restore
       image: paxbench

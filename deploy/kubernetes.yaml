@@ -1,4 +1,4 @@
-# A three-node cluster for Kubernetes 1.28 or newer: kubectl apply -f deploy/kubernetes.yaml
+# A three-node cluster for Kubernetes 1.30 or newer: kubectl apply -f deploy/kubernetes.yaml
 # Each pod has a stable name and its own volume. Its IP address may change on every restart.
 apiVersion: v1
 kind: ConfigMap
@@ -105,6 +105,12 @@ spec:
           nodeTaintsPolicy: Honor # or a tainted control plane counts as an empty machine, and a pod stays pending
           labelSelector:
             matchLabels: {app: paxbench}
+        # The constraint above turns off the default spreading over zones. DoNotSchedule would need zone labels.
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app: paxbench}
       containers:
         - name: paxbench
           image: paxbench
@@ -131,6 +137,9 @@ spec:
             - {name: paxbench, containerPort: 7001}
             - {name: http, containerPort: 7002}
             - {name: kv-http, containerPort: 8001}
+          # Keep serving while paxbench-client may still send connections here. Before Kubernetes 1.30, remove this.
+          lifecycle:
+            preStop: {sleep: {seconds: 5}}
           livenessProbe:
             httpGet: {path: /healthz, port: http}
             timeoutSeconds: 5

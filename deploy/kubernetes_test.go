@@ -48,9 +48,14 @@ func TestKubernetes(t *testing.T) {
 // TestSettingsThatNoRunCovers pins settings whose loss would show only on a real Kubernetes cluster or systemd host, or
 // would silently switch the store of an existing deployment.
 func TestSettingsThatNoRunCovers(t *testing.T) {
+	const (
+		taints    = "nodeTaintsPolicy: Honor"
+		zones     = "topologyKey: topology.kubernetes.io/zone"
+		ownership = "fsGroupChangePolicy: OnRootMismatch"
+	)
 	for file, settings := range map[string][]string{
-		"kubernetes.yaml":         {"nodeTaintsPolicy: Honor", "fsGroupChangePolicy: OnRootMismatch", "memory: 1Gi"},
-		"kubernetes-restore.yaml": {"nodeTaintsPolicy: Honor", "fsGroupChangePolicy: OnRootMismatch"},
+		"kubernetes.yaml":         {taints, zones, ownership, "memory: 1Gi", "preStop: {sleep:"},
+		"kubernetes-restore.yaml": {taints, zones, ownership},
 		"paxbench.service":        {"RequiresMountsFor=/var/lib/private/paxbench"},
 		"compose.yaml":            {"PAXBENCH_STORE: ${NODE_STORE:-memory}"},
 	} {

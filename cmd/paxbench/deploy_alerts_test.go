@@ -37,6 +37,7 @@ func TestDeployedAlertsSeeMissingPods(t *testing.T) {
 		{"a member was removed", 2, 1, false, ""},
 		{"replicas diverge", 3, 2, false, "PaxbenchReplicasDiverged"},
 		{"a node has set its log aside", 3, 2, false, "PaxbenchNodeRepaired"},
+		{"a slow leader has handed over", 3, 2, false, "PaxbenchLeaderHandedOver"},
 		{"memory is short", 3, 2, false, "PaxbenchMemoryNearlyFull"},
 		{"disk space is short", 3, 2, false, "PaxbenchDiskNearlyFull"},
 		{"the store is full", 3, 2, false, "PaxbenchStoreRefusesGrowth"},
@@ -64,6 +65,10 @@ func TestDeployedAlertsSeeMissingPods(t *testing.T) {
 		}
 		if x.alert == "PaxbenchNodeRepaired" {
 			series("repairs_unreviewed", 7, 1, 0, 1)
+		}
+		series("handovers_total", 7, 2, 1, 1) // an old handover raises no alert
+		if x.alert == "PaxbenchLeaderHandedOver" {
+			series("handovers_total", 7, 1, 0, 1)
 		}
 		if x.alert == "PaxbenchStoreRefusesGrowth" {
 			series("groups_refusing_growth", 7, 1, 0, 1)
