@@ -43,11 +43,10 @@ func (example) Command(c system.Cluster, n system.Node) (system.Command, error) 
 	}
 	args := []string{n.Files[0], "serve", "--node", fmt.Sprint(n.Index + 1), "--cluster-id", fmt.Sprint(clusterID),
 		"--peers", strings.Join(peers, ","), "--data-dir", n.DataDir, "--fsync", c.Options["fsync"]}
-	if n.Restart {
-		// A power loss may leave a partial write at the end of the log.
-		return system.Command{Args: append(args, "--accept-torn-tail"), CleanEnv: true}, nil
+	if !n.Restart {
+		args = append(args, "--bootstrap")
 	}
-	return system.Command{Args: append(args, "--bootstrap"), CleanEnv: true}, nil
+	return system.Command{Args: args, CleanEnv: true}, nil
 }
 
 // Prepare has nothing to create, because the namespace is only a prefix of the keys.
