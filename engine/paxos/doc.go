@@ -68,20 +68,25 @@
 //
 //	election     election.go: tracking the leader; timeout.go: adaptive election timeout;
 //	             resign.go: leadership transfer; balance.go: preferred leaders; quiesce.go: idle groups;
-//	             applying.go: state machines that hang or lag; disk.go: slow or hung disks
+//	             applying.go: state machines that hang or lag; disk.go: slow or hung disks;
+//	             heartbeat.go: when a leader sends heartbeats; slack.go: ticks that the caller may postpone
 //	membership   members.go: which nodes decide which slot; change.go: the leader's part in a change;
-//	             catchup.go: waiting for the future members
-//	recovery     vote_recovery.go: lost votes; startup.go: rolled-back directories; incarnation.go
+//	             catchup.go: waiting for the future members; change_joiner.go: the caller's consent to a new voter
+//	recovery     vote_recovery.go: lost votes; startup.go: rolled-back directories; incarnation.go;
+//	             doubts.go: evidence of lost votes; recovery_poll.go: the poll before a request;
+//	             recovery_quorum.go: whose replies count; torn_tail.go: unfinished writes and copies;
+//	             level.go: what the members' builds support; recovery_old.go: the rules beside older builds
 //	audit        checksum.go: log checksums; divergence.go: resolving a mismatch
 //	reads        read.go: linearizable reads; read_index.go: reads on followers
 //	flow         link.go: resending and timeouts on slow or long links; lag.go: followers that lag
 //	eviction     evict.go: keeping older values only on disk; index.go, log_indexed.go: what remains of them in memory;
 //	             replay.go: starting without them
+//	memory       memory.go: sharing a node's memory; promises_shared.go: holding the peers' equal votes once
 //	grantor      lease.go: both sides of the leader's lease
 //	auxiliaries  auxiliary.go: acceptors without a state machine
 //
-// All parts build on env.go (time, peers, output), log.go, ballot.go and quorum.go. state.go and retain.go rebuild a
-// replica from its records, and salvage.go rebuilds a group that has lost its quorum.
+// All parts build on config.go, env.go (time, peers), output.go, log.go, ballot.go and quorum.go. state.go and retain.go
+// rebuild a replica from its records, and salvage.go rebuilds a group that has lost its quorum.
 //
 //	single/    single-decree Paxos, with each role as a small type
 //	conform/   a conformance suite for any implementation; conform/toy/ can make every classic mistake

@@ -30,6 +30,8 @@ func (r *Record) Unfair() []table.Part {
 			"systems that need more CPU time."},
 		{ours, true, "paxbench's authors chose the load and tuned paxbench for it; the others run with the settings shown. " +
 			"It also does less: etcd keeps a multi-version B+tree, NATS a stream, and ZooKeeper a tree with sessions and ACLs."},
+		{ours, true, "Its nodes skip the watch for a shortage of memory or disk space, which in production costs " +
+			"CPU time and may slow or refuse writes."},
 		{ours, p.Store != "disk", "Its store is a map in memory, while etcd's and NATS's are on disk."},
 		{ours, r.skipsSyncs(), "It does not sync every write, whereas the others do unless their settings say otherwise."},
 		{ours, p.Store == "disk", "Its store commits as rarely as every 10 s and relies on the log in between, while " +
