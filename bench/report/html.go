@@ -231,9 +231,9 @@ func plots(runs []Run) (all []plot) {
 		*chart
 		note string
 	}{
-		{percentiles(runs), "response times of acknowledged operations; the axis stretches towards 100%"},
+		{percentiles(runs), "response times; the axis stretches towards 100%"},
 		{throughput(runs), "acknowledged operations per second"},
-		{latencies(runs), "operations are grouped by when they were acknowledged, not by when they were due"},
+		{latencies(runs), "operations are grouped by when they ended, not by when they were due"},
 		{backlog(runs), "a growing queue means that the cluster is not keeping up"},
 		{memory(runs), "includes garbage; a gap means that the node did not answer"},
 	} {

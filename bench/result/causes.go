@@ -85,9 +85,13 @@ func (d *diagnosis) shareWait(open string) string {
 func (d *diagnosis) fault() Bottleneck {
 	var added, most float64
 	var name string
+	slowest := float64(d.r.Latency.Response.Max) // an unanswered operation waits at least as long
 	for _, f := range d.r.Faults {
 		own := 0.0
 		for _, p := range []*Phases{f.Writes, f.Reads} {
+			if p != nil {
+				own += slowest * float64(p.During.Failed+p.During.Unsent)
+			}
 			if p != nil && p.During.Response.Mean > p.After.Response.Mean {
 				before, during, after := p.Before.Response.Mean, p.During.Response, p.After.Response.Mean
 				during.Mean = max(during.Mean-min(cmp.Or(before, after), cmp.Or(after, before)), 0)
@@ -99,7 +103,7 @@ func (d *diagnosis) fault() Bottleneck {
 			most, name = own, d.r.faultRow(&f)[0]
 		}
 	}
-	all := d.r.Latency.Response.total()
+	all := d.r.Latency.Response.total() + slowest*float64(d.r.Unanswered("response"))
 	if 2*added <= all {
 		return Bottleneck{}
 	}

@@ -78,3 +78,14 @@ func TestReportShowsUnanswered(t *testing.T) {
 		}
 	}
 }
+
+// TestTimeoutsPointToTheFault checks that a fault is the limit even if none of its victims was answered.
+func TestTimeoutsPointToTheFault(t *testing.T) {
+	r := answered(500)
+	r.Throughput = Throughput{Ops: 500, Unknown: 500}
+	r.Faults = []Fault{{Kind: "pause", Writes: &Phases{During: Phase{Failed: 500}}}}
+	r.Explain()
+	if r.Bottleneck.Limit != LimitFault || r.Tail.Limit != LimitFault {
+		t.Errorf("limit %+v, tail %+v", r.Bottleneck, r.Tail)
+	}
+}
