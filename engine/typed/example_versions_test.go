@@ -12,7 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine/typed"
 )
 
-// This file is the example of docs/embed/typed.md: three builds of a shop, which comes to sell more than tea.
+// This file is the example of docs/embed/typed-versions.md: three builds of a shop that comes to sell more than tea.
 
 var errSoldOut = errors.New("sold out")
 

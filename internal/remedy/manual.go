@@ -83,7 +83,7 @@ func Help() (list string) {
 	return list
 }
 
-// Table returns the Markdown table of remedies in docs/operate/recovery.md.
+// Table returns the Markdown table of remedies in docs/reference/remedies.md.
 func Table() string {
 	table := "| What has happened | Remedy |\n|---|---|\n"
 	for _, r := range append(commonRows(), rareRows()...) {

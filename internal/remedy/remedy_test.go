@@ -13,11 +13,11 @@ import (
 	"github.com/paxbench/paxbench/internal/base/feature"
 )
 
-var update = flag.Bool("update", false, "rewrite the table in docs/operate/recovery.md")
+var update = flag.Bool("update", false, "rewrite the table in docs/reference/remedies.md")
 
 // The manual must give the advice that the node gives.
 func TestManual(t *testing.T) {
-	const file = "../../docs/operate/recovery.md"
+	const file = "../../docs/reference/remedies.md"
 	page, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
