@@ -15,8 +15,8 @@
 // when it starts.
 //
 // The cluster records the commands and types of each version. To add a command or a field, raise
-// engine.Config.StateMachineVersion. A node refuses a build whose declarations would lose data. docs/embed/typed.md has the
-// details.
+// engine.Config.StateMachineVersion. A node refuses a build whose declarations would lose data.
+// docs/embed/typed.md and docs/embed/typed-versions.md have the details.
 package typed
 
 import (
