@@ -73,6 +73,8 @@ func (p *Published) Fill(document string) (string, error) {
 			return reportBlock(find(p.runs, exampleRun))
 		case "figures":
 			return p.headline(), nil
+		case "gains":
+			return p.gainsBlock(), nil
 		case "grid":
 			return p.gridBlock(), nil
 		case "method":
