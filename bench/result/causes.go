@@ -169,7 +169,7 @@ func mostOf(parts ...portion) (most portion, sum uint64) {
 func longestWait(w engine.BatchWaits) (most portion, sum uint64) {
 	return mostOf(portion{"window", w.Window}, portion{"pipeline", w.Pipeline}, portion{"link", w.Link}, portion{"delay", w.Delay},
 		portion{"clients", w.Clients}, portion{"disk", w.Disk}, portion{"applier", w.Applier}, portion{"memory", w.Memory},
-		portion{"log full", w.LogFull}, portion{"protocol", w.Protocol})
+		portion{"log full", w.LogFull}, portion{"protocol", w.Protocol}, portion{"interval", w.Interval})
 }
 
 func longestCall(t engine.ApplierTimes) (most portion, sum uint64) {
@@ -186,6 +186,8 @@ func (d *diagnosis) batch() Bottleneck {
 			"node %d's links to a quorum were full", d.node))
 	case "delay":
 		return limit(LimitInflight, "lower --batch-delay", "batches waited up to %s to fill", Duration(d.c.BatchDelay))
+	case "interval":
+		return d.interval()
 	case "clients":
 		return because("the leader waited for the clients of the previous batch", d.scheduling())
 	case "disk":
@@ -228,7 +230,7 @@ func (d *diagnosis) alsoBatch(stage string, b Bottleneck) Bottleneck {
 		return b
 	}
 	also := d.batch()
-	if !slices.Contains([]string{"window", "batch-delay", "batch-bytes"}, also.Setting) {
+	if !slices.Contains([]string{"window", "batch-delay", "batch-interval", "batch-bytes"}, also.Setting) {
 		return b
 	}
 	cause, _, _ := strings.Cut(b.Text, "; ")

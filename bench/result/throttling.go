@@ -68,6 +68,17 @@ func (d *diagnosis) tailInThrottling(p99 int64) Bottleneck {
 	return d.throttled(0)
 }
 
+// interval explains a wait for the least interval between batches. Unless the user has set it, the node keeps it to stay
+// within its CPU limit, so the node need not have been throttled.
+func (d *diagnosis) interval() Bottleneck {
+	t := d.r.throttling(d.node)
+	if d.c.Extra["batch_interval"] != "" || t.Cores == 0 {
+		return limit(LimitInflight, "lower --batch-interval", "node %d kept an interval between its batches", d.node)
+	}
+	return limit(LimitNodeCPU, d.raiseCPULimit(t), "node %d kept an interval between its batches, under a CPU limit of %.4g",
+		d.node, t.Cores)
+}
+
 func (d *diagnosis) raiseCPULimit(t Throttling) string {
 	local := !d.c.elsewhere() && d.c.Cluster != "remote"
 	switch {

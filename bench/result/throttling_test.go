@@ -42,3 +42,18 @@ func TestThrottlingIsNamed(t *testing.T) {
 		}
 	}
 }
+
+// TestIntervalIsNamed checks that a wait between batches is traced to the setting or to the limit that caused it.
+func TestIntervalIsNamed(t *testing.T) {
+	for interval, want := range map[string]string{"": "cpu-limit", "2ms": "batch-interval"} {
+		r := idle(ms)
+		r.Config.Extra = map[string]string{"cpu_limit": "0.25", "batch_interval": interval}
+		r.Breakdown = Breakdown{Mean: ms, Batch: ms}
+		r.Nodes[0].Activity = engine.Activity{Requests: 1, Elapsed: 1e9, Waits: engine.BatchWaits{Interval: 1}}
+		r.Throttling = []Throttling{{Node: 1, Cores: 0.25, Periods: 80}}
+		r.Explain()
+		if r.Bottleneck.Setting != want {
+			t.Errorf("want --%s: %s", want, r.Bottleneck.Text)
+		}
+	}
+}

@@ -55,6 +55,7 @@ type track struct {
 	seen        bool            // whether base has been set
 	fresh       bool            // whether last was read in the current round
 	downtime    downtime
+	throttling  result.Throttling
 	heapMax     uint64
 	diskMax     int64
 	samples     []result.NodeSample
@@ -214,6 +215,7 @@ func (c *collector) each(ctx context.Context, limit time.Duration, reset bool, f
 // its uptime shows, its counters count from zero. If the node was running but unresponsive at begin, they count from
 // its first reading.
 func (t *track) add(m *engine.Metrics, since time.Duration) {
+	t.addThrottling(t.last.CPULimit, m.CPULimit)
 	switch {
 	case !t.seen && m.UptimeNanos > uint64(since):
 		t.base, t.seen = *m, true
@@ -227,6 +229,20 @@ func (t *track) add(m *engine.Metrics, since time.Duration) {
 		t.base, t.seen = engine.Metrics{}, true
 	}
 	t.last, t.fresh = *m, true
+}
+
+// addThrottling adds the counts between two readings. They belong to the cgroup, so a restart may or may not reset them.
+func (t *track) addThrottling(before, now engine.CPULimit) {
+	if before.Cores == 0 || now.Cores == 0 {
+		return
+	}
+	if now.Periods < before.Periods || now.ThrottledNanos < before.ThrottledNanos {
+		before = engine.CPULimit{}
+	}
+	t.throttling.Cores = now.Cores
+	t.throttling.Periods += now.Periods - before.Periods
+	t.throttling.ThrottledPeriods += now.ThrottledPeriods - before.ThrottledPeriods
+	t.throttling.ThrottledNanos += now.ThrottledNanos - before.ThrottledNanos
 }
 
 // total returns the node's counts since begin, summed across restarts.
@@ -259,6 +275,8 @@ type spent struct {
 	logTimes  []int64 // the mean time that a command waited for each node's log
 	nodes     []result.Node
 	downtimes []string // which nodes were unresponsive, and when
+
+	throttling []result.Throttling
 }
 
 // end takes a final reading and returns the totals.
@@ -280,6 +298,10 @@ func (c *collector) end(ctx context.Context) spent {
 			s.logTimes = append(s.logTimes, cmp.Or(t.last.PerCommand.Disk.Mean, t.last.WAL.Mean)) // older builds have only WAL
 		}
 		s.tunings = append(s.tunings, t.last.Tuning)
+		if t.throttling.Cores > 0 {
+			t.throttling.Node = int(c.id(i))
+			s.throttling = append(s.throttling, t.throttling)
+		}
 		n := t.total()
 		s.served[i] = n.timed + n.queries
 		s.nodes = append(s.nodes, t.node(int(c.id(i)), n))

@@ -128,3 +128,15 @@ func TestCommandsOfAllGroups(t *testing.T) {
 		}
 	}
 }
+
+// TestThrottlingOverRestart checks that a cgroup's history is not counted, whether a node restarts in it or in a new one.
+func TestThrottlingOverRestart(t *testing.T) {
+	var k track
+	for i, n := range []int64{1000, 1010, 1030, 5} {
+		k.add(&engine.Metrics{UptimeNanos: uint64(9 - i),
+			CPULimit: engine.CPULimit{Cores: 0.5, Periods: 2 * n, ThrottledPeriods: n, ThrottledNanos: 3 * n}}, 1000)
+	}
+	if want := (result.Throttling{Cores: 0.5, Periods: 70, ThrottledPeriods: 35, ThrottledNanos: 105}); k.throttling != want {
+		t.Errorf("got %#v, want %#v", k.throttling, want)
+	}
+}

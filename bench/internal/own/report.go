@@ -25,6 +25,9 @@ func (r *Subject) Report(out *result.Result) {
 	out.System, out.Stages = r.describe(), r.spent.stages
 	out.Throughput.Resent, out.Throughput.Busy = r.traffic.Resent, r.traffic.Busy
 	out.Nodes = r.spent.nodes
+	if len(out.Throttling) == 0 { // the runner reads the cgroups only of processes that it has started
+		out.Throttling = r.spent.throttling
+	}
 	for i := range out.Nodes {
 		out.Nodes[i].Auxiliary = r.isAuxiliary(wire.NodeID(out.Nodes[i].Node))
 	}

@@ -3,6 +3,7 @@ package runner
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/paxbench/paxbench/bench/internal/witness"
 	"github.com/paxbench/paxbench/bench/load"
@@ -14,7 +15,7 @@ func (r *Session) runWitnessed(ctx context.Context, l load.Config) (*load.Result
 		r.window.noWitness = errors.New("the load ran on other hosts")
 		return r.clients.Run(ctx, l)
 	}
-	stop, err := witness.Start()
+	stop, err := witness.Start(witnessTick(l))
 	if err != nil {
 		r.window.noWitness = err
 		return r.clients.Run(ctx, l)
@@ -26,4 +27,12 @@ func (r *Session) runWitnessed(ctx context.Context, l load.Config) (*load.Result
 		loaded.Pauses = witness.Within(pauses, loaded.Started, loaded.Window)
 	}
 	return loaded, err
+}
+
+// witnessTick trades the witness's precision for its CPU time, which would lower the throughput of a closed loop.
+func witnessTick(l load.Config) time.Duration {
+	if l.Rate == 0 {
+		return 4 * time.Millisecond
+	}
+	return time.Millisecond
 }

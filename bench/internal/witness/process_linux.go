@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	processName = "paxbench-witness" // the only argument of a witness
+	processName = "paxbench-witness" // a witness's first argument; the second is the length of its sleeps
 	reportsFD   = 3
 
 	// schedstat holds the main thread's CPU time, its time waiting for a core, and the number of its time slices.
 	schedstat = "/proc/self/schedstat"
 
-	// tick is the length of a sleep, and of the shortest pause. Timers are commonly late by a part of that.
-	tick = int64(time.Millisecond)
+	// pauseMin is the shortest pause. Timers are commonly late by a part of that.
+	pauseMin = int64(time.Millisecond)
 )
 
 // report describes a late wake-up, in nanoseconds. The first report only says that the witness is watching.
@@ -31,14 +31,18 @@ type report struct {
 
 // The witness starts here, so that any program that imports this package can be one. init runs on the main thread.
 func init() {
-	if len(os.Args) != 1 || os.Args[0] != processName {
+	if len(os.Args) != 2 || os.Args[0] != processName {
 		return
+	}
+	tick, err := time.ParseDuration(os.Args[1])
+	if err != nil {
+		os.Exit(2)
 	}
 	fd, err := syscall.Open(schedstat, syscall.O_RDONLY, 0)
 	if err != nil {
 		os.Exit(1)
 	}
-	watch(uintptr(fd), new(buffer), unix.NsecToTimespec(tick))
+	watch(uintptr(fd), new(buffer), int64(tick), unix.NsecToTimespec(int64(tick)))
 	syscall.Exit(0) // with the race detector, os.Exit waits for a second
 }
 
@@ -49,7 +53,7 @@ type buffer [64]byte
 //
 //go:nosplit
 //go:norace
-func watch(stat uintptr, buf *buffer, sleep unix.Timespec) {
+func watch(stat uintptr, buf *buffer, tick int64, sleep unix.Timespec) {
 	send(report{})
 	input := unix.PollFd{Events: unix.POLLIN}
 	waited := coreWait(stat, buf)
@@ -61,7 +65,7 @@ func watch(stat uintptr, buf *buffer, sleep unix.Timespec) {
 		end := now()
 		before := waited
 		waited = coreWait(stat, buf)
-		if late := end - begin - tick; late >= tick {
+		if late := end - begin - tick; late >= pauseMin {
 			send(report{end, late, waited - before})
 		}
 	}

@@ -1,10 +1,10 @@
 // Package witness measures the pauses of this machine, such as those under the CPU quota of a hypervisor or a container.
 //
-// A process sleeps for a millisecond at a time, and reports when it wakes late. As a process of its own, it does not
-// wait for the load generator's goroutines or garbage collector. It does wait for a core, but the kernel counts that
+// A process sleeps for a short time, over and over, and reports when it wakes late. As a process of its own,
+// it does not wait for the load generator's Go runtime. It does wait for a core, but the kernel counts that
 // time, and the witness leaves it out. So load on the machine never looks like a pause, and no privileges are needed.
 //
-// The result is a lower bound. It lacks up to a millisecond of each pause, and the pauses that begin while the witness
+// The result is a lower bound. It lacks up to one sleep of each pause, and the pauses that begin while the witness
 // waits for a core.
 package witness
 

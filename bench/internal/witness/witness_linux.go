@@ -20,8 +20,9 @@ import (
 // answerLimit is how long the witness may take to start, and to end.
 const answerLimit = 10 * time.Second
 
-// Start starts a witness, and returns when it is watching. stop ends it, and returns the pauses that it saw.
-func Start() (stop func() ([]Pause, error), err error) {
+// Start starts a witness that sleeps for tick at a time, and returns when it is watching. stop ends it, and returns
+// the pauses that it saw.
+func Start(tick time.Duration) (stop func() ([]Pause, error), err error) {
 	if line := machine.ReadLine(schedstat); line == "" || strings.HasSuffix(line, " 0") {
 		return nil, errors.New("the kernel does not count waits for a core in " + schedstat)
 	}
@@ -30,7 +31,7 @@ func Start() (stop func() ([]Pause, error), err error) {
 		return nil, err
 	}
 	cmd := exec.Command(child.SelfBinary)
-	cmd.Args = []string{processName}
+	cmd.Args = []string{processName, tick.String()}
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1")
 	cmd.ExtraFiles = []*os.File{theirs}
 	cmd.Stdout = io.Discard // another package may print while it initializes
@@ -82,7 +83,7 @@ func (w *witness) collect() {
 // stops the whole benchmark as a wait for a core, so that much of the wait is a pause too.
 func (r report) pause(throttled time.Duration) time.Duration {
 	length := r.Late - max(r.Waited-int64(throttled), 0)
-	if length < tick {
+	if length < pauseMin {
 		return 0
 	}
 	return time.Duration(length)

@@ -29,7 +29,7 @@ func start(t *testing.T) (pid int, stop func() ([]Pause, error)) {
 	if machine.ReadLine(schedstat) == "" {
 		t.Skip("the kernel lacks " + schedstat)
 	}
-	stop, err := Start()
+	stop, err := Start(time.Millisecond)
 	must(t, err)
 	return child.Family(os.Getpid())[1], stop
 }

@@ -2,7 +2,12 @@
 
 package witness
 
-import "errors"
+import (
+	"errors"
+	"time"
+)
 
 // Start fails, because only Linux tells a pause from a wait for a core.
-func Start() (stop func() ([]Pause, error), err error) { return nil, errors.New("that needs Linux") }
+func Start(time.Duration) (stop func() ([]Pause, error), err error) {
+	return nil, errors.New("that needs Linux")
+}
