@@ -188,10 +188,10 @@ type sessionHost struct {
 	g *Group
 }
 
-func (h sessionHost) Reachable() error     { return h.g.reachable() }
-func (h sessionHost) Leader() wire.NodeID  { return h.g.loop.Leader() }
-func (h sessionHost) Fences() bool         { return h.n.admission.EntryLevel() >= feature.Fences }
-func (h sessionHost) BatchInterval() int64 { return h.g.loop.BatchInterval() }
+func (h sessionHost) Reachable() error    { return h.g.reachable() }
+func (h sessionHost) Leader() wire.NodeID { return h.g.loop.Leader() }
+func (h sessionHost) Fences() bool        { return h.n.admission.EntryLevel() >= feature.Fences }
+func (h sessionHost) Spacing() int64      { return h.g.loop.Spacing() }
 
 func (h sessionHost) Propose(block *wire.Buffer, done Completion) (_ wire.Status, repeats bool) {
 	if leader := h.g.forwardTo(); leader != 0 {

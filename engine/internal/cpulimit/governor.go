@@ -35,10 +35,9 @@ type usage struct {
 	batches     uint64 // writes of its log, so that the batches of groups that leave together count as one
 }
 
+// add sums the fields that a review needs.
 func (u *usage) add(o usage) {
 	u.elapsed += o.elapsed
-	u.quota += o.quota
-	u.used += o.used
 	u.throttled += o.throttled
 	u.batches += o.batches
 	u.commands += o.commands

@@ -36,10 +36,10 @@ type node struct {
 // group is the node as a Group.
 type group struct{ *node }
 
-func (g group) Reachable() error     { return nil }
-func (g group) Leader() wire.NodeID  { return g.node.Leader(1) }
-func (g group) Fences() bool         { return g.fences }
-func (g group) BatchInterval() int64 { return int64(time.Millisecond) }
+func (g group) Reachable() error    { return nil }
+func (g group) Leader() wire.NodeID { return g.node.Leader(1) }
+func (g group) Fences() bool        { return g.fences }
+func (g group) Spacing() int64      { return int64(time.Millisecond) }
 
 // hangs is a script entry for an attempt that is never completed. Another node takes over a second later.
 const hangs wire.Status = 255

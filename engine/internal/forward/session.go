@@ -34,8 +34,8 @@ type Group interface {
 	Leader() wire.NodeID
 	// Fences reports whether every member supports blocks with a fence.
 	Fences() bool
-	// BatchInterval returns the shortest time between two batches on this node, in nanoseconds.
-	BatchInterval() int64
+	// Spacing returns the shortest time between two batches on this node, in nanoseconds.
+	Spacing() int64
 	// Propose passes an encoded block to the leader. The caller keeps its reference, and must not change the block. If
 	// Propose returns StatusOK, it completes done later, unless the local state machine hangs. repeats means that the
 	// network may deliver the block twice. A refusal then proves nothing, because the other copy may be executed.
@@ -342,7 +342,7 @@ func (s *Session) holdBack(now int64) int64 {
 	case len(s.blocks) == 0:
 		return 0
 	}
-	gap := pacing.For(s.latency, s.group.BatchInterval(), pacing.BlocksMax).Gap(s.attempts)
+	gap := pacing.For(s.latency, s.group.Spacing(), pacing.BlocksMax).Gap(s.attempts)
 	return min(s.lastBlock+gap-now, int64(checkInterval))
 }
 

@@ -35,19 +35,17 @@ func (s *Lockstep) Replied(n int, now, latency, sync int64) {
 	s.until = now + min(s.sync, waitMax)
 }
 
-// Arrived records that n commands have joined the queue. It reports whether that may have ended a wait.
-func (s *Lockstep) Arrived(n int, now int64) bool {
-	waited := s.rounds >= s.needed()
+// Arrived records that n commands have joined the queue.
+func (s *Lockstep) Arrived(n int, now int64) {
 	if n > s.owed || now > s.until {
 		s.restart()
-		return waited
+		return
 	}
 	s.owed -= n
 	s.until = min(s.until, now+s.sync/2)
 	if n > 0 && s.owed == 0 {
 		s.rounds = min(s.rounds+1, 2*s.needed())
 	}
-	return waited && s.owed == 0
 }
 
 func (s *Lockstep) needed() int { return roundsMin << s.mistakes }

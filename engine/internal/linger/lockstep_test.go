@@ -16,7 +16,8 @@ func TestSteadyOpenLoopIsRarelyHeld(t *testing.T) {
 			continue
 		}
 		held++
-		if !s.Arrived(1, now+20) || s.Wait(now+20, 2) > 0 {
+		s.Arrived(1, now+20)
+		if s.Wait(now+20, 2) > 0 {
 			t.Fatal("a command that follows no reply does not end the wait")
 		}
 	}

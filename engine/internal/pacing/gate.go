@@ -35,18 +35,24 @@ func (g *Gate) Adapt(interval time.Duration) {
 	}
 }
 
+// GateState is the state of a Gate at one time. A group decides by one such state whether its batch leaves and when it
+// must wake up. Otherwise the gate could open in between, and the batch would get neither.
+type GateState struct{ Interval, openedAt int64 }
+
+// State returns the current state.
+func (g *Gate) State() GateState { return GateState{g.Interval(), g.openedAt.Load()} }
+
 // Wait returns how much longer a batch must wait whose first command was queued at the given time.
-func (g *Gate) Wait(now, queuedAt int64) int64 {
-	opened := g.openedAt.Load()
-	if opened == 0 || min(queuedAt, now) < opened { // a simulated clock may jump back
+func (s GateState) Wait(now, queuedAt int64) int64 {
+	if s.openedAt == 0 || min(queuedAt, now) < s.openedAt { // a simulated clock may jump back
 		return 0
 	}
-	return opened + g.Interval() - now
+	return s.openedAt + s.Interval - now
 }
 
 // Pass records that a batch has left.
 func (g *Gate) Pass(now int64) {
-	if interval := g.Interval(); interval > 0 && g.Wait(now, now) <= 0 {
+	if s := g.State(); s.Interval > 0 && s.Wait(now, now) <= 0 {
 		g.openedAt.Store(now)
 	}
 }

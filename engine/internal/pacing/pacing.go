@@ -73,14 +73,14 @@ func (m *Meter) Chosen(latency, sync int64) {
 	m.sync.add(sync)
 }
 
-// Interval returns the shortest time between two batches that is worth its cost.
-func (m *Meter) Interval() int64 { return max(wakeups*int64(m.wakeup), int64(m.sync)/batchesPerSync) }
+// Spacing returns the shortest time between two batches that is worth its cost.
+func (m *Meter) Spacing() int64 { return max(wakeups*int64(m.wakeup), int64(m.sync)/batchesPerSync) }
 
 // Pace returns the group's pace with at most limit slots. On a node with several groups, roundTrip is the network's
 // round-trip time, and otherwise 0. The batches of those groups share their wakeups, so the wait for a CPU overstates
 // what one more batch costs, and must not take away the slots that the network needs.
 func (m *Meter) Pace(limit int, roundTrip int64) Pace {
-	p := For(int64(m.latency), m.Interval(), limit)
+	p := For(int64(m.latency), m.Spacing(), limit)
 	p.Slots = max(p.Slots, int(min(1+roundTrip/SafeInterval, int64(limit))))
 	return p
 }

@@ -194,9 +194,10 @@ func (l *Loop) Iterate(tick bool) {
 	wokenAt := l.shared.wokenAt.Swap(0)
 	l.takeEvents()
 	l.now, l.lossReportsAtStart = l.host.Now(), l.lossReports
+	l.pacer.gate = l.c.Gate.State()
 	if wokenAt != 0 {
 		l.pacer.meter.Woken(l.now - wokenAt)
-		l.shared.interval.Store(l.pacer.meter.Interval())
+		l.shared.spacing.Store(l.pacer.meter.Spacing())
 	}
 	if l.c.Lease > 0 {
 		// read the clock after taking the events, so the time is later than their arrival

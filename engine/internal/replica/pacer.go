@@ -27,6 +27,7 @@ type pacer struct {
 
 // pacerState is what a pacer has learned during the current leadership.
 type pacerState struct {
+	gate     pacing.GateState // as of the start of this iteration, or its last batch
 	meter    pacing.Meter
 	peak     pacing.Peak
 	linger   linger.Tracker
@@ -54,8 +55,8 @@ const (
 	holdDelay
 )
 
-// hold returns the first reason for which the next batch waits, and the time at which it ends. If that is now, only an
-// event ends it.
+// hold returns the first reason for which the next batch waits, and until when. A full window has no such time, so until
+// is then now.
 func (p *pacer) hold(now int64) (why hold, until int64) {
 	if wait := p.intervalWait(now); wait > 0 {
 		return holdInterval, now + wait
@@ -104,13 +105,14 @@ func (p *pacer) deadline(now int64, gathering bool) (at int64, ok bool) {
 
 // intervalWait returns how much longer the batch waits for the node's batch interval.
 func (p *pacer) intervalWait(now int64) int64 {
-	if p.c.Gate.Interval() == 0 || p.commands == 0 {
+	queued, _ := p.batcher.Len() // the counted commands may have expired
+	if p.gate.Interval == 0 || p.commands == 0 || queued == 0 {
 		return 0
 	}
 	if commands, bytes := p.growth(); commands <= 0 || bytes <= 0 {
 		return 0
 	}
-	return p.c.Gate.Wait(now, p.queuedAt)
+	return p.gate.Wait(now, p.queuedAt)
 }
 
 // growth returns how many more commands, or bytes, end the batch's wait for the interval.
@@ -122,7 +124,7 @@ func (p *pacer) growth() (commands, bytes int) {
 	return most - p.commands, p.largeBytes() - p.bytes()
 }
 
-// crowd returns the number of commands from which the results of further ones might not fit into the slot.
+// crowd returns the number of commands at which a batch stops waiting, because their results may fill half of a slot.
 func (p *pacer) crowd() int { return p.portion/2 + 1 }
 
 // lockstepWait returns how much longer the batch waits for the other callers of a closed loop.
@@ -228,6 +230,7 @@ func (p *pacer) sent(now int64, f *request.Inflight, bytes int) {
 	p.linger.Sent(now)
 	p.peak.Sent()
 	p.c.Gate.Pass(now)
+	p.gate = p.c.Gate.State()
 }
 
 // chosen measures a batch that has been chosen, and starts the wait for its clients.

@@ -20,7 +20,7 @@ type shared struct {
 	proposedAt      aligned.Int64 // when the last batch left the batcher
 	logBytes        aligned.Int64
 	windowNow       aligned.Int64
-	interval        aligned.Int64
+	spacing         aligned.Int64
 	alone           atomic.Bool
 	changing        atomic.Pointer[paxos.Change]
 	logFull         atomic.Bool
@@ -125,8 +125,8 @@ func (l *Loop) AwaitsPreferred() bool { return l.shared.awaitsPreferred.Load() }
 // Window returns the limit on slots in flight at the last tick.
 func (l *Loop) Window() int { return int(l.shared.windowNow.Load()) }
 
-// BatchInterval returns the shortest time between two batches, in nanoseconds; see package pacing.
-func (l *Loop) BatchInterval() int64 { return l.shared.interval.Load() }
+// Spacing returns the shortest time between two batches, in nanoseconds; see package pacing.
+func (l *Loop) Spacing() int64 { return l.shared.spacing.Load() }
 
 // SetWindow limits the number of slots in flight to n, capped at Config.Window. If n is 0, the limit adapts.
 func (l *Loop) SetWindow(n int) { l.shared.window.Store(int64(max(0, min(n, l.c.Window)))) }
