@@ -20,6 +20,7 @@ type network struct {
 	idle       []*packet       // free list of delivered packets
 	handshakes [][]handshake   // indexed by [from-1][to-1]
 	pipes      [][]pipe.Pipe   // indexed by [from-1][to-1]
+	lastPiece  [][]int64       // the arrival time of the last piece, indexed likewise
 	traffic    *traffic        // nil unless the schedule fills the links
 	held       int             // number of frames that are being held back
 	last       int64           // latest arrival time of any frame or message in flight
@@ -39,6 +40,7 @@ func (n *network) init(w *world) {
 	n.slow = make([]time.Duration, size)
 	for range size {
 		n.cut, n.pipes = append(n.cut, make([]bool, size)), append(n.pipes, make([]pipe.Pipe, size))
+		n.lastPiece = append(n.lastPiece, make([]int64, size))
 		n.handshakes = append(n.handshakes, make([]handshake, size))
 	}
 }
@@ -141,6 +143,12 @@ func (n *network) transmit(p packet) {
 	transit := time.Duration(max(p.leaves-n.w.now, 0)) + n.delay() + n.slow[p.to-1]
 	if p.heldFor != 0 {
 		transit = n.w.between(0, n.w.timeout()/2)
+	}
+	// A piece that overtakes another loses their frame. With the built-in transport, that fault ends with the others.
+	if n.calm && n.w.k.isProduction() && wire.Kind(p.frame.Bytes()[5]) == wire.KindPiece {
+		last := &n.lastPiece[p.from-1][p.to-1]
+		*last = max(*last, n.w.now+int64(transit))
+		transit = time.Duration(*last - n.w.now)
 	}
 	n.last = max(n.last, n.w.now+int64(transit))
 	at := new(packet)
