@@ -34,9 +34,9 @@ const (
 	LimitFault         = "fault"
 	LimitMemory        = "memory"
 	LimitSnapshot      = "snapshot"
-	LimitMachinePauses = "machine_pauses" // only for Result.Tail
-	LimitFollower      = "follower"       // a node fell ever further behind
-	LimitRate          = "rate"           // an open loop that keeps nothing busy
+	LimitMachinePauses = "machine_pauses"
+	LimitFollower      = "follower" // a node fell ever further behind
+	LimitRate          = "rate"     // an open loop that keeps nothing busy
 	LimitUnclear       = "unclear"
 )
 

@@ -121,7 +121,7 @@ func (d *diagnosis) fault() Bottleneck {
 
 func (d *diagnosis) client() Bottleneck {
 	r := d.r
-	if b := d.generator(); b.Limit != "" {
+	if b := cmp.Or(d.generator(), d.dueInPause()); b.Limit != "" {
 		return b
 	}
 	next := d.cause(d.largest(func(name string) bool { return name != "client" }).Name)

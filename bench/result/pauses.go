@@ -78,6 +78,22 @@ func (r *Result) pauseWords() string {
 		percent(float64(p.Total)/float64(max(r.Throughput.Window, 1))), effect)
 }
 
+const steadierMachine = "use a machine with dedicated cores"
+
+// dueInPause checks whether the pauses account for an open loop's wait in the client. An operation that becomes due during
+// a pause waits for half of it on average.
+func (d *diagnosis) dueInPause() Bottleneck {
+	p := d.r.Pauses
+	if p == nil || p.Count == 0 || d.c.Rate == 0 {
+		return Bottleneck{}
+	}
+	share := float64(p.Total) / float64(max(d.r.Throughput.Window, 1))
+	if !accountsFor(int64(share*float64(p.Total)/float64(2*p.Count)), d.stages.Client) {
+		return Bottleneck{}
+	}
+	return limit(LimitMachinePauses, steadierMachine, "%s of the operations became due while the machine paused", percent(share))
+}
+
 // tailInPause checks whether the machine's pauses account for the slowest operations. They lengthen whichever stage an
 // operation is in.
 func (d *diagnosis) tailInPause(p99 int64) Bottleneck {
@@ -85,6 +101,6 @@ func (d *diagnosis) tailInPause(p99 int64) Bottleneck {
 	if p == nil || !accountsFor(p.DelayP99, p99) {
 		return Bottleneck{}
 	}
-	return limit(LimitMachinePauses, "use a machine with dedicated cores", "the machine's pauses account for about %s of that",
+	return limit(LimitMachinePauses, steadierMachine, "the machine's pauses account for about %s of that",
 		Duration(min(p.DelayP99, p99)))
 }

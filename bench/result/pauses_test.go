@@ -46,7 +46,11 @@ func TestMachinePauses(t *testing.T) {
 		l := haltingLoad(c.halt, c.period)
 		l.Pauses = slices.Repeat([]time.Duration{c.pause}, c.pauses)
 		r := New(l, load.Limits{})
+		r.Breakdown = Breakdown{Mean: r.Latency.Response.Mean, Client: r.Latency.Lag.Mean}
 		r.Explain()
+		if r.Bottleneck.Limit != c.tail {
+			t.Errorf("%s: %s", name, r.Bottleneck.Text)
+		}
 		want := slices.DeleteFunc([]reason.Code{c.code}, func(c reason.Code) bool { return c == "" })
 		if !slices.Equal(r.Validity.Codes, want) || r.Tail.Limit != c.tail || !strings.Contains(r.pauseWords(), c.words) {
 			t.Errorf("%s: %v\n%s\n%s", name, r.Validity.Reasons, r.Tail.Text, r.pauseWords())
