@@ -41,10 +41,12 @@ var floors = []floor{
 	{"base", []string{"internal/base"}},
 }
 
-// stages orders the engine's stages from the top down. A stage imports only the stages of later rows, and the other
+// stages orders the engine's duties and stages from the top down. Each imports only those of later rows, and the other
 // packages of its floor import none. To call upward, a stage declares an interface that package engine implements.
 var stages = [][]string{
-	in("engine/internal", "admission"),
+	in("engine/internal", "addrbook", "certwatch", "checkup", "cpulimit", "handover", "headroom", "join", "monitor", "scrub",
+		"timewatch"),
+	in("engine/internal", "admission", "duty", "measure"),
 	in("engine/internal", "replica", "recovery"),
 	in("engine/internal", "apply", "forward", "server"),
 	in("engine/internal", "commit", "request", "session", "snapshotter"),

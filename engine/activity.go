@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -71,21 +70,11 @@ type Tuning struct {
 func (g *Group) tuning() Tuning {
 	c := &g.node.c
 	t := Tuning{Window: c.Window, BatchBytes: c.BatchBytes, BatchDelay: c.BatchDelay, Compress: c.Compress,
-		Fsync: c.Fsync.String(), OnDisk: g.store != nil}
+		Fsync: c.Fsync.String(), OnDisk: g.view.Store != nil}
 	if gate := &g.node.gate; gate.Fixed() {
 		t.BatchInterval = time.Duration(gate.Interval()).String()
 	}
 	return t
-}
-
-// logTimes measures the writes of a node's log. Only the syncer calls add.
-type logTimes struct{ nanos, writes, fastest aligned.Uint64 }
-
-func (t *logTimes) add(nanos uint64) {
-	t.nanos.Add(nanos)
-	if t.writes.Inc() == 1 || nanos < t.fastest.Load() {
-		t.fastest.Store(nanos)
-	}
 }
 
 // activityBase holds a group's counters as of the last reset.
@@ -115,7 +104,7 @@ func (g *Group) activity(reset bool) Activity {
 		Batches: l.Batches.Load(), FullBatches: l.FullBatches.Load(),
 		Waits: BatchWaits{w.Window.Load(), w.Pipeline.Load(), w.Link.Load(), w.Delay.Load(), w.Clients.Load(),
 			w.Disk.Load(), w.Applier.Load(), w.Memory.Load(), w.LogFull.Load(), w.Protocol.Load(), w.Interval.Load()},
-		Log: n.logTimes.nanos.Load(), LogWrites: n.logTimes.writes.Load(), LogFastest: n.logTimes.fastest.Load(),
+		Log: n.disk.Nanos.Load(), LogWrites: n.disk.Writes.Load(), LogFastest: n.disk.Fastest.Load(),
 		LogBytes: n.wal.Stats().Bytes,
 	}
 	since, base := now, g.base.at.counters()

@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/atomic"
 
+	"github.com/paxbench/paxbench/engine/internal/measure"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -34,7 +35,7 @@ func BenchmarkProposeBlock(b *testing.B) {
 			})
 			g := c.leader().Group(1)
 			id := c.openSession()
-			latency := newHistogram()
+			latency := new(measure.Histogram)
 			type slot struct {
 				sent int64
 				done CompletionFunc
@@ -73,7 +74,7 @@ func BenchmarkProposeBlock(b *testing.B) {
 				<-free
 			}
 			b.StopTimer()
-			l := latency.read(false)
+			l := latency.Read(false)
 			b.ReportMetric(float64(b.N*bc.commands)/b.Elapsed().Seconds(), "commands/s")
 			b.ReportMetric(float64(l.P50), "p50-ns")
 			b.ReportMetric(float64(l.P99), "p99-ns")

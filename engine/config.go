@@ -330,6 +330,8 @@ type Config struct {
 // command holds what only "paxbench serve" sets.
 type command = hidden.Field[health.Command]
 
+func (c *Config) fromCommand() *health.Command { return hidden.Get(&c.command) }
+
 // withDefaults returns c with every zero field set to its default. It shares no map or slice with the caller.
 func (c Config) withDefaults() Config {
 	c.Members, c.PeerAddrs, c.Auxiliary = maps.Clone(c.Members), maps.Clone(c.PeerAddrs), slices.Clone(c.Auxiliary)

@@ -7,8 +7,9 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/duty"
 	"github.com/paxbench/paxbench/engine/internal/forward"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/internal/measure"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/sched"
@@ -16,7 +17,6 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -33,11 +33,11 @@ type Group struct {
 	snapshots *snapshotter.Keeper
 	receiver  *snapshotter.Receiver
 	session   *forward.Session
-	stages    stages
+	stages    measure.Stages
 	base      activityBase
 	upkeep    upkeeper
 
-	store *recovery.StoreWatch // nil unless the state machine is a DiskStateMachine
+	view duty.Group // the group as the duties see it
 
 	applying *sched.Task  // runs the applier; nil in a simulation
 	driver   *GroupDriver // set only in a simulation
@@ -56,14 +56,18 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 	g.session = forward.NewSession(sessionHost{runner{n}, g}, 2*l.ClientBytes, b.Calls, &g.requests.Count.Busy)
 	g.snapshots = g.newSnapshots()
 	var observer health.Observer
-	if create := hidden.In(c).NewObserver; create != nil {
+	if create := c.fromCommand().NewObserver; create != nil {
 		observer = create()
+	}
+	var timed func(commands, batch, quorum, apply int64)
+	if n.driver == nil {
+		timed = n.perCommand.Answered
 	}
 	g.applier = apply.New(apply.Config{
 		Members: pc.Founding(), Alpha: pc.Alpha, Sessions: session.Limits{Sessions: l.Sessions},
-		Requests: g.requests, Snapshots: g.snapshots, Snapshotting: &n.snapshotting, Log: g.log, Latency: g.stages.apply,
+		Requests: g.requests, Snapshots: g.snapshots, Snapshotting: &n.snapshotting, Log: g.log, Latency: g.stages.Apply,
 		Version: c.StateMachineVersion, LevelsAbove: n.admission.LevelsAbove, SetUpkeep: g.upkeep.set, Go: g.spawnQuery,
-		Backlog: b.Apply, Cache: b.Cache, VersionMin: c.StateMachineVersionMin, Timed: n.timeCommands, Observer: observer,
+		Backlog: b.Apply, Cache: b.Cache, VersionMin: c.StateMachineVersionMin, Timed: timed, Observer: observer,
 		Stored: n.admission.Levels, Upgrade: n.admission,
 	}, host, sm)
 	rc := replica.Config{
@@ -73,8 +77,8 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 		BusyGroups: l.BusyGroups, Load: &n.busy, ClusterID: c.Cluster, Budget: *b, Auxiliary: c.Auxiliary,
 		Requests: g.requests, Applier: g.applier, Snapshots: g.snapshots, Log: g.log, Routine: n.routine,
 		Gate: &n.gate,
-		Stages: replica.Stages{Queue: g.stages.queue, Batch: g.stages.batch, WAL: g.stages.wal, Quorum: g.stages.quorum,
-			Learn: g.stages.learn},
+		Stages: replica.Stages{Queue: g.stages.Queue, Batch: g.stages.Batch, WAL: g.stages.WAL, Quorum: g.stages.Quorum,
+			Learn: g.stages.Learn},
 	}
 	if _, ok := sm.(Clocked); ok {
 		rc.WallTime = n.wallTime
@@ -86,10 +90,11 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 		g.applying = n.pool.NewTask(g.applier.Step)
 	}
 	var monitor replica.Monitor
-	if n.monitor.canQuiesce {
+	if n.monitor.CanQuiesce() {
 		monitor = host
 	}
 	g.loop = replica.New(rc, host, host, monitor)
+	g.view = duty.Group{ID: id, Loop: g.loop, Applier: g.applier, Snapshots: g.snapshots, Propose: g.Go}
 	n.admission.AddGroup(admissionGroup{g.loop, g})
 	if c.FixedWindow {
 		g.SetWindow(c.Window)
@@ -138,3 +143,8 @@ func (g *Group) ID() wire.GroupID { return g.id }
 // 0, the window adapts to the latency, the disk and the free CPU time. That is the initial setting unless
 // Config.FixedWindow is set.
 func (g *Group) SetWindow(n int) { g.loop.SetWindow(n) }
+
+func (g *Group) ledHere() bool { return g.loop.Leader() == g.node.c.Node }
+
+// addr returns the address at which clients can reach a node, or "" if it is unknown.
+func (g *Group) addr(id wire.NodeID) string { return g.node.addrs.Addr(g.id, id) }

@@ -20,7 +20,7 @@ func (g *Group) describeBackup(s snapshotter.Source) Backup {
 	b := Backup{
 		Cluster: c.Cluster, Group: g.id, Groups: c.Groups, Node: c.Node, Mode: c.Mode.String(), Founders: c.nodes(),
 		GroupsFixed: c.GroupsFixed, Quorums: c.Quorums.String(), Auxiliary: c.settings().AuxiliaryList(),
-		StateMachine: c.StateMachineName, OnDisk: g.store != nil,
+		StateMachine: c.StateMachineName, OnDisk: g.view.Store != nil,
 	}
 	if ids := g.node.admission.InitialMembers(); len(ids) > 0 {
 		// On a node that joined later, Config.Members does not list the initial members.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/addrbook"
 	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/commit"
@@ -67,10 +68,16 @@ func (h groupHost) Schedule() {
 
 // The log.
 
-func (h groupHost) Submit(w *commit.Work)        { h.g.node.syncer.Put(w) }
-func (h groupHost) SyncNanos() int64             { return h.g.node.syncNanos.Load() }
-func (h groupHost) Refusal(size int) wire.Status { return h.g.node.refusal(size) }
-func (h groupHost) Missing() uint32              { return h.g.node.waiting.missing() }
+func (h groupHost) Submit(w *commit.Work) { h.g.node.syncer.Put(w) }
+func (h groupHost) SyncNanos() int64      { return h.g.node.disk.SyncNanos.Load() }
+func (h groupHost) Missing() uint32       { return h.g.node.waiting.Missing() }
+
+func (h groupHost) Refusal(size int) wire.Status {
+	if s := h.g.node.waiting.Refusal(); s != wire.StatusOK {
+		return s
+	}
+	return h.g.node.headroom.Refusal(size)
+}
 
 // The network.
 
@@ -78,7 +85,7 @@ func (h groupHost) Send(to wire.NodeID, f *wire.Buffer) { h.g.node.links.Send(to
 func (h groupHost) Addr(id wire.NodeID) string          { return h.g.addr(id) }
 
 func (h groupHost) Contact(id wire.NodeID, addr string, trial bool) {
-	h.g.node.contact(h.g.id, id, addr, trial)
+	h.g.node.addrs.Contact(h.g.id, id, addr, trial)
 }
 
 func (h groupHost) ServesFollowers(peer wire.NodeID) bool {
@@ -89,9 +96,9 @@ func (h groupHost) ServesFollowers(peer wire.NodeID) bool {
 func (h groupHost) Link(to wire.NodeID, now int64) flow.State      { return h.g.node.links.State(to, now) }
 func (h groupHost) RoundTrip(to wire.NodeID) (time.Duration, bool) { return h.g.node.roundTrip(to) }
 
-func (h groupHost) Degraded(peer wire.NodeID) bool           { return h.g.node.speed.isDegraded(peer) }
-func (h groupHost) Displaced() wire.NodeID                   { return wire.NodeID(h.g.node.speed.displaced.Load()) }
-func (h groupHost) HandedOver(to wire.NodeID, reason string) { h.g.node.speed.handedOver(to, reason) }
+func (h groupHost) Degraded(peer wire.NodeID) bool           { return h.g.node.speed.Degraded(peer) }
+func (h groupHost) Displaced() wire.NodeID                   { return h.g.node.speed.Displaced() }
+func (h groupHost) HandedOver(to wire.NodeID, reason string) { h.g.node.speed.HandedOver(to, reason) }
 
 // The members.
 
@@ -109,7 +116,7 @@ func (h groupHost) CheckChange(ch paxos.Change) error {
 		target = ch.Move
 	}
 	for _, m := range g.loop.Members().Configs[0].All() {
-		if g.node.tcp != nil && m.Node != target.Node && sameAddr(g.addr(m.Node), target.Addr) {
+		if g.node.tcp != nil && m.Node != target.Node && addrbook.Same(g.addr(m.Node), target.Addr) {
 			return &MembersError{Reason: fmt.Sprintf("node %d is at %s", m.Node, cmp.Or(ch.Add.Addr, ch.Move.Addr))}
 		}
 	}
@@ -122,6 +129,28 @@ func (h groupHost) CheckChange(ch paxos.Change) error {
 func (h groupHost) MembersChanged(was, now *replica.Members) {
 	h.g.node.admission.MembersChanged(was, now)
 }
+
+// simulatedLinks is a simulator's transport, which checks a new voter's links without TCP.
+type simulatedLinks interface {
+	CheckReach(g wire.GroupID, candidate wire.NodeID, voters []wire.Member, done func(refusal string))
+}
+
+func (h groupHost) ChecksReach() bool {
+	_, simulated := h.g.node.net.(simulatedLinks)
+	return (h.g.node.tcp != nil || simulated) && h.g.node.admission.HasHandshake()
+}
+
+func (h groupHost) CheckReach(m wire.Member, done func(refusal string)) {
+	n := h.g.node
+	voters := n.sponsor.OtherVoters(&h.g.view)
+	if links, ok := n.net.(simulatedLinks); ok {
+		links.CheckReach(h.g.id, m.Node, voters, done)
+		return
+	}
+	h.g.spawn(func() { done(n.sponsor.CheckReach(m, voters)) }) // if that fails, the loop is stopping
+}
+
+func (h groupHost) Joining(id wire.NodeID) bool { return h.g.node.sponsor.Waits(id) }
 
 // The node's identity.
 
@@ -150,13 +179,9 @@ func (h groupHost) LearnedUUID(u apply.UUID) { h.g.node.admission.LearnedUUID(u.
 
 // The monitor.
 
-func (h groupHost) Up() []wire.NodeID { return h.g.node.monitor.peers.Up() }
+func (h groupHost) Up() []wire.NodeID { return h.g.node.monitor.Up() }
 
-func (h groupHost) NeedsHeartbeats() bool {
-	g, w := h.g, &h.g.node.monitor
-	beacon := wire.GroupID(w.beacon.Load())
-	return beacon == 0 || beacon == g.id || g.id == 1 || w.uuidConfirmed.Load() && !g.applier.UUIDConfirmed()
-}
+func (h groupHost) NeedsHeartbeats() bool { return h.g.node.monitor.NeedsHeartbeats(&h.g.view) }
 
 // SupportQuiescence checks the peers' builds. Builds that predate read replicas would start an election when heartbeats
 // stop.

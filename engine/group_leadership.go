@@ -7,6 +7,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/addrbook"
 	"github.com/paxbench/paxbench/engine/internal/job"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
@@ -105,8 +106,8 @@ func (t *tenure) Leads(cluster wire.ClusterID, uuid string, members map[wire.Nod
 	if own := t.g.node.ClusterUUID(); own != "" && uuid != "" {
 		return own == uuid
 	}
-	for id, addr := range t.g.addresses() {
-		if sameAddr(addr, members[id]) {
+	for id, addr := range t.g.node.addrs.Members(&t.g.view) {
+		if addrbook.Same(addr, members[id]) {
 			return true
 		}
 	}

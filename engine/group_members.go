@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 
+	"github.com/paxbench/paxbench/engine/internal/addrbook"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/wire"
@@ -128,7 +129,7 @@ func (g *Group) changeMembers(ch paxos.Change, done func(error)) error {
 // may wait for the network.
 func (g *Group) checkChange(ch paxos.Change) error {
 	if ch.Move.Node != 0 {
-		return g.node.checkNewAddr(ch.Move)
+		return g.node.addrs.CheckMove(ch.Move)
 	}
 	if !ch.ReadReplica {
 		if err := g.node.admission.CheckGrowth(g.id); err != nil {
@@ -150,7 +151,7 @@ func (n *Node) checkNewMember(m wire.Member) error {
 	if addr := n.c.PeerAddrs[m.Node]; addr != "" {
 		m.Addr = addr
 	}
-	ctx, cancel := n.within(addrCheckTimeout)
+	ctx, cancel := n.view.Within(addrbook.CheckTimeout)
 	defer cancel()
 	// Without a UUID, the new node could connect this cluster to a leftover node of another, and mix their logs.
 	for n.admission.AwaitsUUID() {

@@ -1,24 +1,22 @@
 package engine
 
-import "github.com/paxbench/paxbench/engine/paxos"
-
-// stages holds a latency histogram for each stage of a group's pipeline.
-type stages struct {
-	queue, batch, wal, quorum, apply, learn *histogram
-}
+import (
+	"github.com/paxbench/paxbench/engine/internal/measure"
+	"github.com/paxbench/paxbench/engine/paxos"
+)
 
 // stagesMax is the largest number of groups for which each group gets its own histograms. Above it, all groups share
 // one set, because thousands of sets would take gigabytes.
 const stagesMax = 16
 
-func (n *Node) newStages() stages {
+func (n *Node) newStages() measure.Stages {
 	if n.driver != nil {
-		return stages{}
+		return measure.Stages{}
 	}
 	if n.c.Groups > stagesMax && len(n.groups) > 0 {
 		return n.groups[0].stages
 	}
-	return stages{newHistogram(), newHistogram(), newHistogram(), newHistogram(), newHistogram(), newHistogram()}
+	return measure.NewStages()
 }
 
 // Metrics returns the group's counters and latency histograms.
@@ -39,10 +37,16 @@ func (g *Group) metrics(all, reset bool) Metrics {
 			}
 		}
 	}
-	m.Queue, m.Batch, m.WAL = g.stages.queue.read(reset), g.stages.batch.read(reset), g.stages.wal.read(reset)
-	m.Quorum, m.Apply, m.Learn = g.stages.quorum.read(reset), g.stages.apply.read(reset), g.stages.learn.read(reset)
+	read := func(h *measure.Histogram) Latency { return Latency(h.Read(reset)) }
+	m.Queue = read(g.stages.Queue)
+	m.Batch = read(g.stages.Batch)
+	m.WAL = read(g.stages.WAL)
+	m.Quorum = read(g.stages.Quorum)
+	m.Apply = read(g.stages.Apply)
+	m.Learn = read(g.stages.Learn)
 	m.Activity = g.node.busiest(groups, reset)
-	m.PerCommand = g.node.perCommand.read(reset)
+	c := &g.node.perCommand
+	m.PerCommand = CommandStages{read(&c.Batch), read(&c.Disk), read(&c.Quorum), read(&c.Apply)}
 	m.Tuning = g.tuning()
 	g.node.readMetrics(&m, reset)
 	m.readProcess()

@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/paxbench/paxbench/engine/internal/flow"
+	"github.com/paxbench/paxbench/engine/internal/headroom"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -50,7 +51,7 @@ func (g *Group) newSnapshots() *snapshotter.Keeper {
 		First: c.firstSnapshotBytes(), Every: c.SnapshotBytes, EveryMax: c.snapshotBytesMax(), Retain: c.RetainBytes,
 		Replaced:     func() { g.node.repairs.Note(recovery.RepairedSnapshot) },
 		PinMax:       pinFactor * c.RetainBytes,
-		SlotBytesMin: c.slotBytesMin(), StateBytes: g.stateBytes,
+		SlotBytesMin: c.slotBytesMin(), StateBytes: g.view.StateBytes,
 		ChunkItems: l.ReceiverItems, ChunkBytes: l.ReceiverBytes, ChunkMemory: g.node.budget().Chunks, Log: g.log,
 		Free: c.snapshotSpace, LogOnDisk: c.Mode == paxos.ModeMulti, Sending: &g.node.snapshotsSent,
 		LogFree: g.node.logSpace, Groups: c.Groups, Stretch: c.StretchLog,
@@ -79,14 +80,6 @@ func (g *Group) slowestMember() wire.Slot {
 	return math.MaxUint64
 }
 
-// stateBytes returns the size of the state, or else of its store's files. It is 0 if both are unknown.
-func (g *Group) stateBytes() int64 {
-	if n := g.applier.StateSize().Bytes; n > 0 || g.store == nil {
-		return int64(n)
-	}
-	return g.store.Bytes.Load()
-}
-
 // snapshotSpace returns the free bytes on the disk that holds the snapshots, or snapshotter.UnknownSpace.
 func (c *Config) snapshotSpace() int64 {
 	if c.FS != nil { // with a custom file system, the free space on the real disks is irrelevant
@@ -96,7 +89,7 @@ func (c *Config) snapshotSpace() int64 {
 }
 
 func freeSpace(dir string) int64 {
-	free, _, err := diskSpace(dir)
+	free, _, err := headroom.DiskSpace(dir)
 	if err != nil {
 		return snapshotter.UnknownSpace
 	}

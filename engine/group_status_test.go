@@ -43,7 +43,7 @@ func behind(t *testing.T, c *cluster, tokens chan struct{}, count int) *Group {
 }
 
 // learned returns how many batches proposed by this node have been chosen, whether or not they are applied.
-func learned(g *Group) int { return int(g.stages.quorum.read(false).Count) }
+func learned(g *Group) int { return int(g.stages.Quorum.Read(false).Count) }
 
 // TestStatusOfASlowStateMachine checks that Status returns while Apply is blocked. That
 // is when an operator needs the status most.

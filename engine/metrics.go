@@ -3,12 +3,10 @@ package engine
 import (
 	"runtime"
 	"runtime/metrics"
-	"sync"
 	"time"
 
-	"github.com/HdrHistogram/hdrhistogram-go"
-	"golang.org/x/sys/unix"
-
+	"github.com/paxbench/paxbench/engine/internal/cpulimit"
+	"github.com/paxbench/paxbench/engine/internal/measure"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -181,67 +179,6 @@ type Latency struct {
 	Count int64 `json:"count"`
 }
 
-// histogram is an HDR histogram. It normally has a single writer, so its lock is contended only during reads. A nil
-// histogram records nothing; simulations use that to save memory across thousands of nodes.
-type histogram struct {
-	mu    sync.Mutex
-	h     *hdrhistogram.Histogram // allocated on first use, because it takes 100 KB
-	total totals
-	sum   float64 // of the values in h; an int64 would overflow within weeks
-}
-
-// histogramMax is the largest value recorded, in nanoseconds. Larger values are clamped to it.
-const histogramMax = int64(time.Minute)
-
-func newHistogram() *histogram {
-	return &histogram{}
-}
-
-// Record adds one duration in nanoseconds.
-func (h *histogram) Record(nanos int64) { h.recordMany(nanos, 1) }
-
-// recordMany adds a duration n times. The totals count it once.
-func (h *histogram) recordMany(nanos, n int64) {
-	if h == nil || n == 0 {
-		return
-	}
-	nanos = min(max(nanos, 0), histogramMax)
-	h.mu.Lock()
-	if h.h == nil {
-		h.h = hdrhistogram.New(1, histogramMax, 3)
-	}
-	err := h.h.RecordValues(nanos, n)
-	h.total.add(nanos)
-	h.sum += float64(nanos) * float64(n)
-	h.mu.Unlock()
-	if err != nil {
-		panic("BUG: engine: histogram: " + err.Error())
-	}
-}
-
-// read summarizes the histogram, and clears it if reset is set.
-func (h *histogram) read(reset bool) Latency {
-	if h == nil {
-		return Latency{}
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.h == nil || h.h.TotalCount() == 0 {
-		return Latency{}
-	}
-	// The library's Max and Mean each take forty times as long as a quantile, and the writer would wait for them.
-	l := Latency{
-		P50: h.h.ValueAtQuantile(50), P90: h.h.ValueAtQuantile(90), P99: h.h.ValueAtQuantile(99),
-		P999: h.h.ValueAtQuantile(99.9), Max: h.h.ValueAtQuantile(100), Mean: int64(h.sum / float64(h.h.TotalCount())),
-		Count: h.h.TotalCount(),
-	}
-	if reset {
-		h.h.Reset()
-		h.sum = 0
-	}
-	return l
-}
-
 // readProcess fills in the process-wide metrics.
 func (m *Metrics) readProcess() {
 	samples := []metrics.Sample{
@@ -253,16 +190,47 @@ func (m *Metrics) readProcess() {
 	metrics.Read(samples)
 	m.HeapBytes, m.GCCount = samples[0].Value.Uint64(), samples[1].Value.Uint64()
 	m.Mallocs = samples[2].Value.Uint64() + samples[3].Value.Uint64()
-	m.CPUNanos = cpuNanos()
+	m.CPUNanos = measure.CPUNanos()
 	m.Goroutines, m.Procs = runtime.NumGoroutine(), runtime.GOMAXPROCS(0)
 	m.BuffersHeld = wire.Outstanding()
 }
 
-// cpuNanos returns the CPU time that the process has used, or 0 if that is unknown.
-func cpuNanos() uint64 {
-	var u unix.Rusage
-	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {
-		return 0
-	}
-	return uint64(u.Utime.Nano() + u.Stime.Nano())
+// CommandStages holds the time that the commands of all groups spent in each stage. Each command counts once, whatever
+// the size of its batch, so a pause weighs as much as the commands that waited for it. Every replica records Disk; the
+// others cover the commands that this node proposed.
+type CommandStages struct {
+	Batch  Latency `json:"batch"`  // until its batch was proposed
+	Disk   Latency `json:"disk"`   // from the submission of this node's vote until the log had written it
+	Quorum Latency `json:"quorum"` // from the proposal until it was chosen, which includes a quorum's Disk
+	Apply  Latency `json:"apply"`  // from then until it was answered
+}
+
+// CPULimit describes the tightest CPU limit of the process's cgroups. It is zero if there is none. The counters are the
+// kernel's: they start with the cgroup, and cover all its processes.
+type CPULimit struct {
+	Cores            float64 `json:"cores"`
+	Periods          int64   `json:"periods"`           // in which the cgroup has run; one usually lasts 100 ms
+	ThrottledPeriods int64   `json:"throttled_periods"` // in which it has used up its quota
+	ThrottledNanos   int64   `json:"throttled_ns"`      // how long it was stopped, summed over all cores
+}
+
+func readCPULimit(w *cpulimit.Watch) CPULimit {
+	l := w.Limit()
+	return CPULimit{l.Cores, l.Periods, l.ThrottledPeriods, int64(l.Throttled)}
+}
+
+// readMetrics fills in the node-wide metrics.
+func (n *Node) readMetrics(m *Metrics, reset bool) {
+	w, t := n.wal.Stats(), n.net.Stats()
+	m.Fsyncs, m.WALBytes, m.WALRecords = w.Fsyncs, w.Bytes, w.Records
+	m.LogWaits, m.LogWaitNanos = n.waiting.Times.Load(), n.waiting.Nanos.Load()
+	m.Fsync = Latency(n.disk.Fsync.Read(reset))
+	m.NetBytesSent = t.BytesSent + t.ClientBytesSent
+	m.MessagesSent = t.FramesSent + t.ClientFramesSent
+	m.PeerInvalid += n.invalid.Load()
+	m.Busy += n.server.Busy.Load()
+	m.ClientInvalid = n.server.Invalid.Load()
+	m.CPULimit = readCPULimit(&n.cpu)
+	m.BatchIntervalNanos = n.gate.Interval()
+	m.UptimeNanos = uint64(time.Since(n.started))
 }

@@ -25,20 +25,3 @@ func TestTinyAllocations(t *testing.T) {
 		t.Errorf("%d allocations are counted of %d", counted, n)
 	}
 }
-
-// TestHistogramSummary checks the maximum and the mean, and that a reset leaves nothing of them behind.
-func TestHistogramSummary(t *testing.T) {
-	h := newHistogram()
-	for _, most := range []int64{1e9, 1000} {
-		for range 99_999 {
-			h.Record(10)
-		}
-		h.Record(most)
-		if l := h.read(true); l.Max < most || l.Max > most+most/1000 || l.Mean != (999_990+most)/100_000 {
-			t.Errorf("with a maximum of %d: %+v", most, l)
-		}
-	}
-	if l := h.read(false); l != (Latency{}) {
-		t.Errorf("after a reset: %+v", l)
-	}
-}

@@ -1,13 +1,11 @@
 package engine
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"runtime"
-	"slices"
 	"sync"
 	stdatomic "sync/atomic"
 	"time"
@@ -16,18 +14,15 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/aligned"
-	"github.com/paxbench/paxbench/engine/internal/clock"
 	"github.com/paxbench/paxbench/engine/internal/commit"
-	"github.com/paxbench/paxbench/engine/internal/cpulimit"
 	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/forward"
-	"github.com/paxbench/paxbench/engine/internal/handover"
+	"github.com/paxbench/paxbench/engine/internal/measure"
 	"github.com/paxbench/paxbench/engine/internal/pacing"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/internal/sched"
 	"github.com/paxbench/paxbench/engine/internal/server"
-	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -38,69 +33,58 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Node is one process of a cluster. It owns the write-ahead log, the transport and the groups. Create a Node with Open
-// and stop it with Close. It is safe for concurrent use.
+// Node is one process of a cluster. It owns the write-ahead log, the transport and the groups. Create a Node with [Open],
+// write and read through [Node.Group], and stop it with [Node.Close]. It is safe for concurrent use.
 type Node struct {
-	c        Config
-	log      *slog.Logger
-	wal      *wal.Log
-	net      transport.Transport
-	tcp      *transport.TCP // nil with a custom transport, which serves no clients
-	links    *flow.Links    // flow control on top of net
-	groups   []*Group       // indexed by group ID - 1
-	syncer   *commit.Syncer
-	server   *server.Server
-	relay    *forward.Relay
-	welcomes [8]atomic.Pointer[encodedWelcome] // the latest answers to Hello, by leader
-	started  time.Time
-	fsync    *histogram
-	driver   *Driver // set only in a simulation
-	limits   Limits
+	c       Config
+	log     *slog.Logger
+	routine slog.Level // log level for leader changes
+	driver  *Driver    // set only in a simulation
 
-	nodeBudget
-	storeMemory upkeep.StoreMemory
-
-	scheduler *sched.Scheduler // runs the loops; nil in a simulation
-	loopsDone chan struct{}    // closed when the loops have shut down
-	pool      sched.Pool       // runs the appliers and the snapshot receivers
-	busy      replica.Load
-	gate      pacing.Gate // keeps the batch interval
-	cpu       cpulimit.Watch
-
+	// The parts, from the network to the state machines. Open creates them, start runs them, and supervise stops them.
+	net       transport.Transport
+	tcp       *transport.TCP        // nil with a custom transport, which serves no clients
+	links     *flow.Links           // flow control on top of net
 	admission *admission.Controller // decides whether the node votes, and which peers it listens to
+	server    *server.Server        // serves remote clients
+	relay     *forward.Relay        // passes commands to the leader
+	groups    []*Group              // indexed by group ID - 1
+	scheduler *sched.Scheduler      // runs the groups' loops; nil in a simulation
+	syncer    *commit.Syncer        // writes the records of all groups to wal
+	wal       *wal.Log
+	pool      sched.Pool // runs the appliers and the snapshot receivers
+	duties               // everything beside the path of a command
 
-	monitor  monitor
-	speed    speedWatch
-	headroom headroomWatch
-	routine  slog.Level // log level for leader changes
-
-	waiting       waiting
-	fileFacts     fileFacts
-	repairs       *recovery.Repairs
-	joining       atomic.Error // why Config.JoinVia has not made the node a member yet, or nil
-	joiners       joiners
-	certificate   certificateWatch
-	writing       aligned.Int64 // nanotime at which the current log write began, or 0
-	syncedAt      aligned.Int64 // nanotime at which the last write and sync ended
-	logTimes      logTimes
-	perCommand    commandStages
-	syncNanos     aligned.Int64   // duration of the last write and sync; 0 if the fsync policy doesn't wait for syncs
+	// What the groups share.
+	nodeBudget
+	limits        Limits
+	storeMemory   upkeep.StoreMemory
+	busy          replica.Load
+	gate          pacing.Gate     // keeps the batch interval
 	snapshotting  atomic.Int32    // snapshots being written
 	snapshotsSent stdatomic.Int32 // snapshots being sent
-	invalid       aligned.Uint64  // peer frames that were malformed or misaddressed
-	fewer         atomic.Bool     // set after logging, once, that a peer has more groups than this node
 
-	// stopping is closed when the node fails or Close is called. stopped is closed when shutdown is complete.
-	stopping     chan struct{}
-	stopped      chan struct{}
-	closeTimeout time.Duration  // the closeTimeout constant, unless a test overrides it
-	background   sync.WaitGroup // background goroutines; none is added once noNewWork is set
-
-	err   atomic.Error // the fatal error that stopped the node, or nil; set under mu
-	addrs addressBook
-
+	// What Open has found in the data directory.
+	repairs        *recovery.Repairs
 	stoppedCleanly bool // see recovery.Loader.StoppedCleanly
 	moved          bool // see recovery.Loader.Moved
+
+	// For the status and the metrics.
+	started    time.Time
+	disk       measure.Log
+	perCommand measure.Commands // a simulation records none
+	fileFacts  fileFacts
+	welcomes   [8]atomic.Pointer[encodedWelcome] // the latest answers to Hello, by leader
+	invalid    aligned.Uint64                    // peer frames that were malformed or misaddressed
+	fewer      atomic.Bool                       // set after logging, once, that a peer has more groups than this node
+
+	// Shutdown.
+	stopping     chan struct{}  // closed when the node fails or Close is called
+	loopsDone    chan struct{}  // closed when the loops have shut down
+	stopped      chan struct{}  // closed when shutdown is complete
+	closeTimeout time.Duration  // the closeTimeout constant, unless a test overrides it
+	background   sync.WaitGroup // background goroutines; none is added once noNewWork is set
+	err          atomic.Error   // the fatal error that stopped the node, or nil; set under mu
 
 	mu        sync.Mutex
 	isDown    bool  // the stopping channel has been closed
@@ -133,22 +117,14 @@ func Open(c Config) (*Node, error) {
 		c.Listener = listener
 	}
 	c.Logger = PatientLogger(c.Logger)
-	n := &Node{
-		c: c, log: c.Logger.With("node", uint32(c.Node)), fsync: newHistogram(), started: time.Now(),
-		stopping: make(chan struct{}), stopped: make(chan struct{}), closeTimeout: closeTimeout,
-	}
-	n.divideMemory(c.limits)
-	n.monitor.start(&c)
-	n.speed.start(n, handover.Interval)
-	n.headroom.init(n)
-	n.gate.Fix(c.BatchInterval)
-	n.server, n.relay = n.newServer(), n.newRelay()
+	n := newNode(c, c.limits, nil)
+	n.started = time.Now()
 	if c.Groups > groupsLogged {
 		n.routine = slog.LevelDebug
 	}
 	err = errors.Join(err, c.validate(), recovery.CheckFinished(c.Dir))
 	if err == nil {
-		err = n.checkFirstCertificate()
+		err = n.certificate.CheckFirst()
 	}
 	if err != nil {
 		if c.Listener != nil {
@@ -164,6 +140,7 @@ func Open(c Config) (*Node, error) {
 		return nil, err
 	}
 	n.links = n.newLinks()
+	n.connectDuties()
 	// Leave half of the CPUs to the syncer, the connections and the state machines.
 	n.scheduler = sched.New(sched.Config{Loops: c.Groups, Workers: max(runtime.GOMAXPROCS(0)/2, 1), Now: nanotime, Tick: c.Tick})
 	n.loopsDone = make(chan struct{})
@@ -182,6 +159,7 @@ func Open(c Config) (*Node, error) {
 		return nil, err
 	}
 	n.savePeers()
+	n.loadDuties()
 	chosen := chosenSlots(cores)
 	n.start(cores)
 	if n.checkLog(chosen) != nil || errors.Is(n.Err(), ErrSecondCluster) {
@@ -190,41 +168,23 @@ func Open(c Config) (*Node, error) {
 	return n, nil
 }
 
+// newNode creates the parts that need neither the network nor the disk. c has its defaults, but may be invalid.
+func newNode(c Config, limits Limits, driver *Driver) *Node {
+	n := &Node{
+		c: c, log: c.Logger.With("node", uint32(c.Node)), driver: driver,
+		stopping: make(chan struct{}), stopped: make(chan struct{}), closeTimeout: closeTimeout,
+	}
+	n.divideMemory(limits)
+	n.gate.Fix(c.BatchInterval)
+	n.createDuties()
+	n.server = n.newServer()
+	n.relay = n.newRelay()
+	return n
+}
+
 // groupsLogged is the largest number of groups for which every leader change is logged at info level. With more groups,
 // the node logs only how many it leads.
 const groupsLogged = 16
-
-// listen creates the transport.
-func (n *Node) listen() error {
-	if n.c.Transport != nil {
-		n.net = n.c.Transport
-		n.tcp, _ = n.c.Transport.(*transport.TCP)
-		return nil
-	}
-	c := n.c.tcp()
-	*hidden.In(&c) = *n.budget()
-	c.PeerGone = n.peerGone
-	c.Wanted = n.wantsPeer
-	// n.admission is not set yet, but will be before the first handshake.
-	c.Standing = func(peer wire.NodeID, asker transport.Standing) transport.Standing {
-		return n.admission.IdentityFor(peer, asker)
-	}
-	c.Admit = func(peer wire.NodeID, s transport.Standing) error { return n.admission.Admit(peer, s) }
-	tcp, err := transport.Listen(c)
-	if err != nil {
-		return err
-	}
-	n.net, n.tcp = tcp, tcp
-	return nil
-}
-
-// peerGone notifies all groups that a peer's process has exited. This is only a hint, and is dropped if a group's
-// mailbox is full.
-func (n *Node) peerGone(id wire.NodeID) {
-	for _, g := range n.groups {
-		g.loop.PeerGone(id)
-	}
-}
 
 // abandon releases the resources acquired by a failed Open.
 func (n *Node) abandon() {
@@ -247,8 +207,7 @@ const listenFirst = time.Second
 
 // start starts the node's goroutines. It begins receiving frames only after the groups are running.
 func (n *Node) start(cores []*paxos.Replica) {
-	n.startScrub()
-	n.syncer = commit.New(committer{n}, timedLog{hidden.In(n.wal), &n.writing})
+	n.syncer = commit.New(committer{n}, n.disk.Observe(hidden.In(n.wal)))
 	go n.syncer.Run()
 	loops := make([]sched.Loop, len(n.groups))
 	for i, g := range n.groups {
@@ -268,91 +227,11 @@ func (n *Node) start(cores []*paxos.Replica) {
 	if err := n.net.Serve(n.receive); err != nil {
 		n.fail(fmt.Errorf("engine: serve: %w", err))
 	}
-	n.background.Go(n.runAdmission)
-	n.background.Go(n.speed.run)
-	n.headroom.start()
-	if !clock.Virtual() {
-		n.background.Go(n.watchCPULimit)
-	}
-	if slices.ContainsFunc(n.groups, func(g *Group) bool { return g.applier.Clocked() }) {
-		n.background.Go(n.watchTime)
-	}
-	if n.monitor.on {
-		n.background.Go(n.runMonitor)
-	}
-	if n.c.TLS != nil {
-		n.background.Go(n.watchCertificate)
-	}
-	n.startJoining()
+	n.startDuties()
 	go n.supervise()
 	if listens {
-		n.sleep(listenFirst) // members of an existing cluster get time to stop this node before it serves a client
+		n.view.Sleep(listenFirst) // members of an existing cluster get time to stop this node before it serves a client
 		n.tcp.ServeClients(n.serveClient)
-	}
-}
-
-// receive routes a peer's frame to its group and takes over the reference to f. It runs on the connection's goroutine
-// and never blocks.
-func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
-	if !isReport(f) { // quiescent followers wait for signs of their leader's loops, and no loop sends these frames
-		n.heard(from)
-	}
-	f, err := n.links.Receive(from, f)
-	if f == nil {
-		if err != nil {
-			n.invalid.Inc()
-		}
-		return
-	}
-	h, err := wire.ParseHeader(f.Bytes())
-	g := n.Group(h.Group)
-	if err != nil || g == nil || h.From != from {
-		n.invalid.Inc()
-		if err == nil && int64(h.Group) > int64(len(n.groups)) && !n.fewer.Swap(true) {
-			n.log.Error("a peer has more groups than this node, which does not vote in the extra ones: "+
-				"replace whichever node was bootstrapped with the wrong number of groups",
-				"peer", uint32(from), "group", uint32(h.Group), "groups", len(n.groups))
-		}
-		f.Release()
-		return
-	}
-	if !n.admission.Receive(h, f) {
-		f.Release()
-		return
-	}
-	switch h.Kind {
-	case wire.KindSnapChunk:
-		if n.c.auxiliary() { // an auxiliary node has no state to replace
-			n.invalid.Inc()
-			f.Release()
-			return
-		}
-		g.receiver.Put(f)
-	case wire.KindForward:
-		n.receiveForward(g, from, f)
-	case wire.KindSpeed:
-		if n.speed.receive(f) != nil {
-			n.invalid.Inc()
-		}
-		f.Release()
-	case wire.KindCapacity:
-		if n.headroom.ceilings.receive(f) != nil {
-			n.invalid.Inc()
-		}
-		f.Release()
-	case wire.KindSnapAck:
-		var m wire.Message
-		if err := wire.DecodeMessage(f, &m); err != nil {
-			n.invalid.Inc()
-		} else {
-			g.snapshots.Acked(from, snapshotter.Ack{Slot: m.Slot, Offset: m.Offset, Total: m.Total})
-		}
-		f.Release()
-	default:
-		if (n.tcp != nil || n.driver.runsInline()) && g.loop.Claim(h.Kind) {
-			defer g.loop.RunClaimed()
-		}
-		g.loop.Receive(h.Kind, f)
 	}
 }
 
@@ -392,30 +271,6 @@ func (n *Node) stop(err error) {
 
 // down reports whether the node is stopping or has stopped.
 func (n *Node) down() bool { return await.Closed(n.stopping) }
-
-// within returns a context that ends after the given duration or when the node stops. Each step of a connection's
-// handshake restarts the duration.
-func (n *Node) within(limit time.Duration) (context.Context, context.CancelFunc) {
-	ctx, cancel := await.WithIdleTimeout(context.Background(), limit)
-	go func() {
-		select {
-		case <-n.stopping:
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, cancel
-}
-
-// begin registers a background goroutine for shutdown to wait for. It returns false if it is too late to start one.
-func (n *Node) begin() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if !n.noNewWork {
-		n.background.Add(1)
-	}
-	return !n.noNewWork
-}
 
 // closeTimeout is how long shutdown waits for application code to return. After a fifth of this time, appliers drop
 // their queued items.
@@ -457,62 +312,6 @@ func (n *Node) supervise() {
 	close(n.stopped)
 }
 
-// closeTransport closes the transport, which waits for its readers. If a loop hangs, it may be running on one of them,
-// so the wait is then limited.
-func (n *Node) closeTransport() error {
-	if await.Closed(n.loopsDone) {
-		return n.net.Close()
-	}
-	closed := make(chan error, 1)
-	go func() { closed <- n.net.Close() }()
-	select {
-	case err := <-closed:
-		return err
-	case <-time.After(n.closeTimeout / 5):
-		return nil // awaitGoroutines has reported the loop
-	}
-}
-
-// awaitGoroutines waits until only the syncer and the transport are running, or until the close timeout. A goroutine
-// stuck in application code cannot be killed and is left behind. If the application code ever returns, the goroutine
-// exits without touching the disk or the network.
-func (n *Node) awaitGoroutines() error {
-	drain := time.AfterFunc(n.closeTimeout/5, func() {
-		for _, g := range n.groups {
-			g.applier.DropQueued()
-		}
-	})
-	defer drain.Stop()
-	quiet := make(chan struct{})
-	go func() {
-		<-n.loopsDone
-		for _, g := range n.groups {
-			<-g.applier.Done()
-			g.receiver.Close()
-		}
-		n.mu.Lock()
-		n.noNewWork = true // refuse new goroutines, which clients that are still connected could otherwise start
-		n.mu.Unlock()
-		n.background.Wait()
-		close(quiet)
-	}()
-	select {
-	case <-quiet:
-		return nil
-	case <-time.After(n.closeTimeout):
-	}
-	n.mu.Lock()
-	n.noNewWork = true
-	n.mu.Unlock()
-	what := "Snapshot.WriteTo"
-	for _, g := range n.groups {
-		if !await.Closed(g.applier.Done()) {
-			what = fmt.Sprintf("%s of group %d", g.applier.BusyWith(), g.id)
-		}
-	}
-	return fmt.Errorf("%w: %s", ErrAbandoned, what)
-}
-
 // Err returns the fatal error that stopped the node, or nil if the node is running or was closed normally. A non-nil
 // result never changes.
 func (n *Node) Err() error { return n.err.Load() }
@@ -541,20 +340,4 @@ func (n *Node) Close() error {
 	n.stop(nil)
 	<-n.stopped
 	return errors.Join(n.Err(), n.closeErr)
-}
-
-// readMetrics fills in the node-wide metrics.
-func (n *Node) readMetrics(m *Metrics, reset bool) {
-	w, t := n.wal.Stats(), n.net.Stats()
-	m.Fsyncs, m.WALBytes, m.WALRecords = w.Fsyncs, w.Bytes, w.Records
-	m.LogWaits, m.LogWaitNanos = n.waiting.times.Load(), n.waiting.nanos.Load()
-	m.Fsync = n.fsync.read(reset)
-	m.NetBytesSent = t.BytesSent + t.ClientBytesSent
-	m.MessagesSent = t.FramesSent + t.ClientFramesSent
-	m.PeerInvalid += n.invalid.Load()
-	m.Busy += n.server.Busy.Load()
-	m.ClientInvalid = n.server.Invalid.Load()
-	m.CPULimit = readCPULimit(&n.cpu)
-	m.BatchIntervalNanos = n.gate.Interval()
-	m.UptimeNanos = uint64(time.Since(n.started))
 }

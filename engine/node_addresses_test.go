@@ -287,7 +287,7 @@ func TestOnlyMembersAreExpected(t *testing.T) {
 		wants := func(id wire.NodeID, dial, expected bool) {
 			t.Helper()
 			eventually(t, fmt.Sprintf("node %d is dialed: %v, expected: %v", id, dial, expected), func() bool {
-				d, e := n.wantsPeer(id)
+				d, e := n.addrs.Wants(id)
 				return d == dial && e == expected
 			})
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -47,7 +46,7 @@ func (n *Node) openAdmission(descriptor *identity.Agreement, startsAlone bool) (
 		Quorums: c.Quorums, SpelledQuorums: c.spelledQuorums, RecoveryQuorum: min(pc.HealQuorum(), len(pc.Nodes)-1),
 		RunID: n.runID(), Descriptor: descriptor, FS: c.dirFS(), Dir: c.Dir, Log: n.log,
 		CannotRecover: !c.Join && remedy.NeedsAll(len(pc.Nodes), pc.HealQuorum()),
-		AutoBootstrap: hidden.In(c).AutoBootstrap, AuxiliaryNodes: c.Auxiliary,
+		AutoBootstrap: c.fromCommand().AutoBootstrap, AuxiliaryNodes: c.Auxiliary,
 	}
 	if _, ok := c.FS.(identity.CopyDetector); ok || c.FS == nil {
 		ac.Home = filepath.Join(c.Dir, homeFile)
@@ -106,7 +105,7 @@ func (h admissionHost) Fence(why string) {
 const askTimeout = time.Second
 
 func (h admissionHost) ask(id wire.NodeID) (transport.Standing, error) {
-	ctx, cancel := h.n.within(askTimeout)
+	ctx, cancel := h.n.view.Within(askTimeout)
 	defer cancel()
 	return h.n.tcp.Ask(ctx, id)
 }

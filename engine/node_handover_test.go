@@ -279,7 +279,9 @@ func TestHarmlessDiskChangesNoVerdict(t *testing.T) {
 				Client: 1, Period: 150 * ms, Bytes: 10,
 				Faults: []handoverFault{{kind, 1}}, SlowDisk: 120 * ms, Extra: 300 * ms, Lasts: 6 * time.Second,
 			}
-			if kind == "delay" { // a longer jump can pass for a failure, and an election then precedes the handover
+			// If its round trips jump by an election timeout, the leader may hear no quorum for that long. It then steps
+			// down before the rule has enough samples.
+			if kind == "delay" {
 				s.Extra = 60 * ms
 			}
 			if o := s.run(t, false); o.Handovers != want || o.After > o.Before+5*ms {

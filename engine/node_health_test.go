@@ -46,7 +46,7 @@ func TestRepairsOutlastRestarts(t *testing.T) {
 		cfg = c.halt(3)
 		cfg.Rejoin = false
 		n := c.resume(cfg)
-		if r := n.health(); len(r.Repairs) != 1 {
+		if r := n.checkup.Report(); len(r.Repairs) != 1 {
 			t.Fatalf("the health report has the repairs %v", r.Repairs)
 		}
 		c.reviewRepair(n, pattern)
@@ -61,7 +61,7 @@ func TestRepairsOutlastRestarts(t *testing.T) {
 // The status command cannot tell from the members alone which nodes may stop, or whether one can recover.
 func TestHealthHasQuorums(t *testing.T) {
 	c := newCluster(t, 3, true, func(c *Config) { c.Quorums = paxos.Quorums{Prepare: 3, Accept: 1} })
-	r := c.Nodes[1].health()
+	r := c.Nodes[1].checkup.Report()
 	if fmt.Sprint(r.Quorums) != "[{[1 2 3] 3}]" || !r.NeedsAll {
 		t.Errorf("got quorums %v, and NeedsAll %v", r.Quorums, r.NeedsAll)
 	}

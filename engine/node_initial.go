@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/paxbench/paxbench/engine/internal/addrbook"
 	"github.com/paxbench/paxbench/engine/internal/join"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/adminapi/recorded"
-	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -27,7 +27,7 @@ func (c *Config) detectInitialMember() error {
 	if !hasLog || !c.settings().Used() {
 		// After a membership change, the log tells the node who the members are, so it can come back as a joining node.
 		v := join.Look(c.joinConfig())
-		if v.Slot == 0 && len(v.Members) > 1 && sameAddr(v.Members[c.Node], c.Members[c.Node]) {
+		if v.Slot == 0 && len(v.Members) > 1 && addrbook.Same(v.Members[c.Node], c.Members[c.Node]) {
 			c.forbidBootstrap()
 			c.becomeInitial(v.Members)
 			return nil
@@ -66,7 +66,7 @@ func (c *Config) detectWithoutLog() error {
 func (c *Config) detectJoinedLog() {
 	if !c.Join && c.settings().RecoveredAsJoiner() {
 		c.Join = true
-		hidden.In(c).StartsAlone = c.Unattended && c.Bootstrap
+		c.fromCommand().StartsAlone = c.Unattended && c.Bootstrap
 	}
 }
 

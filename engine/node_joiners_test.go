@@ -62,7 +62,7 @@ func TestCancelJoin(t *testing.T) {
 	n := openForTest(t, cfg)
 	for _, member := range c.Nodes {
 		eventually(t, "a member names node 4", func() bool {
-			return strings.Contains(fmt.Sprint(member.listJoiners()), "node 3 cannot reach node 4")
+			return strings.Contains(fmt.Sprint(member.sponsor.List()), "node 3 cannot reach node 4")
 		})
 	}
 	g := c.Nodes[1].Group(1)
@@ -71,7 +71,7 @@ func TestCancelJoin(t *testing.T) {
 		if _, err := g.EnsureMembers(t.Context(), paxos.Change{Remove: id}); err != nil {
 			t.Fatal(err)
 		}
-		if left := c.Nodes[1].listJoiners(); left != nil {
+		if left := c.Nodes[1].sponsor.List(); left != nil {
 			t.Errorf("still joining: %v", left)
 		}
 	}
@@ -91,7 +91,7 @@ func TestCancelJoin(t *testing.T) {
 		_, err := g.AddVoter(t.Context(), 5, silent)
 		added <- err
 	}()
-	eventually(t, "the leader adds node 5", func() bool { return c.Nodes[1].listJoiners() != nil })
+	eventually(t, "the leader adds node 5", func() bool { return c.Nodes[1].sponsor.List() != nil })
 	remove(5)
 	if err := <-added; !errors.Is(err, ErrMembers) || !strings.Contains(err.Error(), "cancelled") {
 		t.Errorf("the addition returns %v", err)

@@ -175,11 +175,11 @@ func TestSlowFollower(t *testing.T) {
 			t.Errorf("the writes use %.2f of the fast link", share)
 		}
 		w.stop()
-		if lag := leader.lags()[slow.c.Node]; lag.Seconds < 7 || lag.Seconds > 9 || slow.Ready() == nil {
+		if lag := leader.checkup.Lags()[slow.c.Node]; lag.Seconds < 7 || lag.Seconds > 9 || slow.Ready() == nil {
 			t.Errorf("the follower has a fifth of 10 s of writes, but lags by %+v; ready: %v", lag, slow.Ready())
 		}
 		time.Sleep(45 * time.Second) // the rest takes 40 s if each byte is sent once
-		if lag := leader.lags()[slow.c.Node]; lag.Slots != 0 || slow.Ready() != nil {
+		if lag := leader.checkup.Lags()[slow.c.Node]; lag.Slots != 0 || slow.Ready() != nil {
 			t.Errorf("the follower still lags by %+v: %v", lag, slow.Ready())
 		}
 	})
@@ -204,7 +204,7 @@ func TestCatchUpFinishes(t *testing.T) {
 		var longest, inMemory int64
 		for began := time.Now(); away.Group(1).Status().Applied+5 < g.Status().Applied; time.Sleep(time.Second) {
 			if time.Since(began) > 5*time.Minute {
-				t.Fatalf("the follower still lags by %+v", leader.lags()[away.c.Node])
+				t.Fatalf("the follower still lags by %+v", leader.checkup.Lags()[away.c.Node])
 			}
 			st := g.loop.Status()
 			longest, inMemory = max(longest, st.LogBytes), max(inMemory, st.LogBytes-st.EvictedBytes)

@@ -93,7 +93,7 @@ func testEmptiedJoinedNode(t *testing.T, store func(*Config)) {
 	if s := n.Group(1).Status(); s.Promised != 0 {
 		t.Errorf("it has promised %v", s.Promised)
 	}
-	eventually(t, "its verdict rules out vouching", func() bool { return n.health().Verdict == "lost" })
+	eventually(t, "its verdict rules out vouching", func() bool { return n.checkup.Report().Verdict == "lost" })
 }
 
 // TestSecondClusterStops grows a cluster from a single node. It then restarts that node on an empty directory, and on a
@@ -232,11 +232,11 @@ func TestNoVouchingForAnOlderDirectory(t *testing.T) {
 
 			n := c.resume(older)
 			eventually(t, "node 3 reports the rollback", func() bool { return n.admission.RecoveryReason() != "" })
-			if got := c.resume(c.halt(1)).health().Verdict; got != "damaged" {
+			if got := c.resume(c.halt(1)).checkup.Report().Verdict; got != "damaged" {
 				t.Fatalf("the verdict is %q", got)
 			}
 			c.must(os.Remove(filepath.Join(older.Dir, homeFile)))
-			if got := c.resume(c.halt(1)).health().Verdict; got != "damaged" {
+			if got := c.resume(c.halt(1)).checkup.Report().Verdict; got != "damaged" {
 				t.Fatalf("without the sign of a copy, the verdict is %q", got)
 			}
 		})

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/base/budget"
 	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
@@ -31,32 +30,4 @@ func (n *Node) newStateMachine(g wire.GroupID) StateMachine {
 		s.UseWatchMemory(n.budget().Watches)
 	}
 	return sm
-}
-
-// memoryReport returns the use of each part of the budget.
-func (n *Node) memoryReport() health.Memory {
-	b := n.budget()
-	m := health.Memory{Budget: b.Total}
-	for _, p := range b.Parts {
-		used := p.Used()
-		if p == b.Stores {
-			used = n.storeMemory.Used.Load()
-		}
-		m.Used += used
-		m.Parts = append(m.Parts, health.MemoryPart{Name: p.Name, Budget: p.Assigned(), Used: used})
-	}
-	return m
-}
-
-// measureMemory appends the metrics of the memory budget.
-func (n *Node) measureMemory(m *measurements) {
-	parts := n.memoryReport().Parts
-	for _, p := range parts {
-		*m = append(*m, Measurement{Name: "memory_budget_bytes", Label: "part", LabelValue: p.Name,
-			Value: float64(p.Budget), Help: "Memory that a part of the node may use beside the state."})
-	}
-	for _, p := range parts {
-		*m = append(*m, Measurement{Name: "memory_used_bytes", Label: "part", LabelValue: p.Name,
-			Value: float64(p.Used), Help: "Memory that a part of the node holds of its budget."})
-	}
 }

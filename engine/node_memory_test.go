@@ -35,7 +35,7 @@ func smallBudget(c *Config, groups int, do func(wire.GroupID)) {
 // checkQueuesEmpty fails if an idle node still charges a queue, which would in time refuse everything.
 func checkQueuesEmpty(t *testing.T, n *Node) {
 	t.Helper()
-	for _, p := range n.memoryReport().Parts {
+	for _, p := range n.checkup.Memory().Parts {
 		if p.Used != 0 && p.Name != "cache" || p.Used > p.Budget {
 			t.Errorf("node %d is idle, but %q holds %d of %d bytes", n.c.Node, p.Name, p.Used, p.Budget)
 		}
@@ -66,7 +66,7 @@ func TestHungGroupLeavesMemoryForOthers(t *testing.T) {
 			}()
 			time.Sleep(time.Millisecond)
 		}
-		if used := n.memoryReport().Used; busy.Load() < 50 || used < 4<<20 || used > 16<<20 {
+		if used := n.checkup.Memory().Used; busy.Load() < 50 || used < 4<<20 || used > 16<<20 {
 			t.Errorf("%d of 100 writes were refused, and the leader holds %d bytes", busy.Load(), used)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)

@@ -50,17 +50,17 @@ func (n *Node) Ready() error {
 
 // caughtUp is Ready without the check of a new build, which needs the current state.
 func (n *Node) caughtUp() error {
-	switch writing := n.writing.Load(); {
+	switch {
 	case n.Err() != nil:
 		return n.Err()
 	case n.down():
 		return errors.New("the node is stopping")
-	case n.waiting.now.Load() != nil:
+	case n.waiting.Active():
 		return errors.New(n.waiting.String())
-	case writing != 0 && nanotime()-writing > int64(replica.ReadyDelay):
+	case n.disk.Writing() > replica.ReadyDelay:
 		return errors.New("the disk has not finished a write to the log")
 	}
-	if err := n.joinError(); err != nil {
+	if err := n.joiner.Err(); err != nil {
 		return err
 	}
 	if why := n.admission.Waits(); why != "" {

@@ -14,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/base/doubt"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -84,8 +85,10 @@ func (n *Node) load() ([]*paxos.State, error) {
 	if n.wal, err = l.OpenLog(); err != nil {
 		return nil, err
 	}
-	if n.headroom.enabled() {
-		n.headroom.disk.makeRoomToStart(n)
+	n.view.WAL = hidden.In(n.wal)
+	n.view.Quorums = l.Quorums
+	if n.watchesHeadroom() {
+		n.headroom.MakeRoomToStart()
 	}
 	c.Bootstrap, c.Rejoin, c.Quorums, c.spelledQuorums = l.Bootstrap, l.Rejoin, l.Quorums, l.SpelledQuorums
 	if err := n.openAdmission(l.Descriptor, startsAlone); err != nil {
@@ -119,28 +122,6 @@ func (n *Node) load() ([]*paxos.State, error) {
 	return states, nil
 }
 
-// noteStop records a clean stop, unless the closed log may lack votes. closeErr is the result of closing the node.
-func (n *Node) noteStop(closeErr error) {
-	state := n.admission.State()
-	complete := state == admission.Intact || n.moved && state == admission.TornTail
-	if closeErr == nil && n.Err() == nil && complete {
-		n.c.settings().NoteCleanStop(n.wal.Durable())
-	}
-}
-
-// noteLogLength lets the next start notice a log that is older than the snapshots and the stores.
-func (n *Node) noteLogLength() { n.c.settings().NoteLogLength(n.wal.Durable()) }
-
-// closeStores closes the groups' DiskStateMachines. It must run before the log is closed, which unlocks the directory.
-// If commit is set, they first commit what they have applied.
-func (n *Node) closeStores(commit bool) error {
-	var errs []error
-	for _, g := range n.groups {
-		errs = append(errs, g.applier.CloseStore(commit))
-	}
-	return errors.Join(errs...)
-}
-
 // loaderHost implements recovery.Host for a node.
 type loaderHost struct{ n *Node }
 
@@ -160,6 +141,7 @@ func (h loaderHost) NewGroup(pc *paxos.Config) (recovery.Snapshots, recovery.App
 	}
 	g := newGroup(h.n, pc, sm)
 	h.n.groups = append(h.n.groups, g)
+	h.n.view.Groups = append(h.n.view.Groups, &g.view)
 	return g.snapshots, g.applier, nil
 }
 
@@ -170,7 +152,7 @@ func (n *Node) walConfig() wal.Config {
 		wc.Foreground, wc.Salt, wc.FirstBytes = true, n.driver.c.Salt, n.driver.c.FirstSegment
 		return wc
 	}
-	wc.OnSync = n.fsync.Record
+	wc.OnSync = n.disk.Fsync.Record
 	return wc
 }
 

@@ -43,3 +43,13 @@ func (n *Node) wait(limit time.Duration, a, b, c <-chan struct{}) <-chan struct{
 		return nil
 	}
 }
+
+// begin registers a background goroutine for shutdown to wait for. It returns false if it is too late to start one.
+func (n *Node) begin() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.noNewWork {
+		n.background.Add(1)
+	}
+	return !n.noNewWork
+}

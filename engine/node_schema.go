@@ -7,6 +7,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -69,7 +70,7 @@ const replayStall = 2 * time.Second
 func (g *Group) awaitReplay(slot wire.Slot) bool {
 	applied := g.applier.Applied()
 	for progressed := time.Now(); applied < slot; {
-		if time.Since(progressed) > replayStall || !g.node.sleep(time.Millisecond) {
+		if time.Since(progressed) > replayStall || !g.node.view.Sleep(time.Millisecond) {
 			return false
 		}
 		if now := g.applier.Applied(); now > applied {
@@ -78,4 +79,16 @@ func (g *Group) awaitReplay(slot wire.Slot) bool {
 		}
 	}
 	return true
+}
+
+// noteLeftovers tells the appliers which slots drainTyped had to leave in flight when the node last stopped.
+func (n *Node) noteLeftovers(cores []*paxos.Replica) {
+	if !n.stoppedCleanly || n.admission.Levels().Level < feature.SavedAtClose {
+		return
+	}
+	for i, g := range n.groups {
+		if s := cores[i].Status(); s.Chosen <= g.applier.Applied() {
+			g.applier.LeftInFlight(s.Last)
+		}
+	}
 }

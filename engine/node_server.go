@@ -67,10 +67,38 @@ func (h serverHost) Now() int64                { return h.n.nanotime() }
 func (h serverHost) Go(fn func()) bool         { return h.n.groups[0].spawn(fn) }
 func (h serverHost) Stopping() <-chan struct{} { return h.n.stopping }
 func (h serverHost) GroupsStatus() any         { return h.n.groupsStatus() }
-func (h serverHost) Health() *health.Report    { return h.n.health() }
+
+func (h serverHost) Reach(m wire.Member) health.Link { return h.n.addrs.Reach(m) }
+
+// Health adds the findings of the other duties to the node's checkup.
+func (h serverHost) Health() *health.Report {
+	n := h.n
+	r := n.checkup.Report()
+	r.Resources = n.headroom.Resources()
+	r.RefusesGrowth = n.headroom.GroupsAtCeiling() > 0
+	r.Joining = n.sponsor.List()
+	if err := n.Ready(); err != nil {
+		r.NotReady = err.Error()
+	}
+	return r
+}
+
+// NoteJoiner shares j with the peers, because j may not reach the leaders, which must know it to cancel it.
+func (h serverHost) NoteJoiner(j health.Joiner, share bool) {
+	n := h.n
+	n.sponsor.Note(j)
+	if !share {
+		return
+	}
+	for _, peer := range n.view.Peers() {
+		if ok, _ := n.admission.ServesChanges(peer); ok {
+			n.relay.Tell(peer, j.Op(health.JoiningOp))
+		}
+	}
+}
 
 func (h serverHost) Within(limit time.Duration) (context.Context, context.CancelFunc) {
-	return h.n.within(limit)
+	return h.n.view.Within(limit)
 }
 
 func (h serverHost) Group(id wire.GroupID) server.Group {
@@ -87,7 +115,7 @@ func (h serverHost) Welcome(id wire.GroupID) []byte {
 		Recovering: n.admission.State() != admission.Intact,
 	}
 	if g := n.Group(id); g != nil {
-		w.Members = g.addresses()
+		w.Members = n.addrs.Members(&g.view)
 		w.SlowQueries = g.applier.HasSlowQueries()
 		if !g.loop.Alone() {
 			w.Leader = g.loop.Leader()
@@ -97,7 +125,7 @@ func (h serverHost) Welcome(id wire.GroupID) []byte {
 			w.Forwards = !st.Removed && st.Suspect == "" && !st.Behind
 		}
 	}
-	w.Founding, w.Short = n.ClusterUUID(), n.waiting.short()
+	w.Founding, w.Short = n.ClusterUUID(), n.waiting.Short()
 	cached := &n.welcomes[w.Leader%wire.NodeID(len(n.welcomes))]
 	if c := cached.Load(); c != nil && c.Leader == w.Leader && c.Short == w.Short && c.Founding == w.Founding &&
 		c.Forwards == w.Forwards && c.SlowQueries == w.SlowQueries && c.Recovering == w.Recovering &&

@@ -6,10 +6,9 @@ import (
 	"go.uber.org/atomic"
 
 	"github.com/paxbench/paxbench/engine/internal/aligned"
-	"github.com/paxbench/paxbench/engine/internal/commit"
+	"github.com/paxbench/paxbench/engine/internal/headroom"
 	"github.com/paxbench/paxbench/engine/internal/identity"
-	"github.com/paxbench/paxbench/internal/base/hidden"
-	"github.com/paxbench/paxbench/wire"
+	"github.com/paxbench/paxbench/engine/internal/timewatch"
 )
 
 // NodeStatus is the node-wide part of a Status. Nodes running older builds omit it.
@@ -89,16 +88,18 @@ func (f *fileFacts) read(n *Node, s *NodeStatus) {
 		}
 	}
 	s.DiskFree, s.DiskSize = f.free.Load(), f.size.Load()
-	n.certificate.read(s)
+	certificate, from, until := n.certificate.Status()
+	s.Certificate = (*CertificateStatus)(certificate)
+	s.CertificateFrom, s.CertificateUntil = from, until
 }
 
 func (f *fileFacts) ask(n *Node) {
-	if free, size, err := diskSpace(n.c.Dir); err == nil {
+	if free, size, err := headroom.DiskSpace(n.c.Dir); err == nil {
 		f.free.Store(free)
 		f.size.Store(size)
 	}
 	n.repairs.Refresh()
-	n.refreshCertificate()
+	n.certificate.Refresh()
 }
 
 // about returns the NodeStatus for group g. If g is nil, SnapshotBytes is left out. It works even if the node's
@@ -110,42 +111,20 @@ func (n *Node) about(g *Group) NodeStatus {
 	files := n.wal.Stats()
 	s := NodeStatus{
 		Version: n.c.Version, Groups: n.c.Groups, UptimeNanos: int64(time.Since(n.started)),
-		LogDiskBytes: files.Size, StartsAlone: n.admission.StartsAlone(), TimeAheadNanos: int64(n.timeAhead()),
+		LogDiskBytes: files.Size, StartsAlone: n.admission.StartsAlone(), TimeAheadNanos: int64(timewatch.Ahead(&n.view)),
 		Level: n.admission.Levels().Level, LevelSupported: identity.Level,
 		StateMachineVersionSupported: n.c.StateMachineVersion, HoldUpgrade: n.c.HoldUpgrade,
 		CPULimitCores: n.cpu.Limit().Cores, CPUThrottled: n.cpu.Throttled(), BatchIntervalNanos: n.gate.Interval(),
 	}
-	s.StartsAlone = s.StartsAlone || hidden.In(&n.c).StartsAlone
+	s.StartsAlone = s.StartsAlone || n.c.fromCommand().StartsAlone
 	if g != nil {
 		s.SnapshotBytes = g.snapshots.Size()
 	}
 	n.fileFacts.read(n, &s)
-	n.speed.describe(&s)
-	if began := n.writing.Load(); began != 0 {
-		s.WriteNanos = max(nanotime()-began, 1)
-	}
-	if n.nanotime()-n.syncedAt.Load() < int64(time.Minute) {
-		s.LastWriteNanos = n.syncNanos.Load()
+	s.HandoverReason, s.HandoverAgeNanos = n.speed.Last()
+	s.WriteNanos = int64(n.disk.Writing())
+	if n.nanotime()-n.disk.SyncedAt.Load() < int64(time.Minute) {
+		s.LastWriteNanos = n.disk.SyncNanos.Load()
 	}
 	return s
-}
-
-// timedLog wraps the node's log and records when the current write began.
-type timedLog struct {
-	commit.Log
-	since *aligned.Int64 // in nanotime, or 0 if no write is in progress
-}
-
-func (l timedLog) Append(recs []wire.Record) (wire.LSN, error) {
-	l.since.Store(nanotime())
-	lsn, err := l.Log.Append(recs)
-	if err != nil {
-		l.since.Store(0)
-	}
-	return lsn, err
-}
-
-func (l timedLog) Sync() (wire.LSN, error) {
-	defer l.since.Store(0)
-	return l.Log.Sync()
 }

@@ -135,8 +135,8 @@ func TestReplayOnFullDisk(t *testing.T) {
 		time.Sleep(time.Second)
 		close(release)
 		time.Sleep(time.Minute)
-		if got := n.Group(1).applier.Commands(); got < 59 || n.waiting.now.Load() == nil {
-			t.Errorf("%d commands are applied, and the log waits for %v", got, n.waiting.now.Load())
+		if got := n.Group(1).applier.Commands(); got < 59 || !n.waiting.Active() {
+			t.Errorf("%d commands are applied, and the log waits for %v", got, n.waiting.String())
 		}
 		disk.SetHook(nil)
 		time.Sleep(time.Minute)

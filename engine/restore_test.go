@@ -175,8 +175,8 @@ func testRestoredNodesRefuseOthers(t *testing.T, store func(*Config)) {
 				func() bool { return len(c.Nodes[1].admission.Registry().Mismatches()) == 2 })
 			if other == "nothing" {
 				eventually(t, "the health reports show which node is not restored", func() bool {
-					own := c.Nodes[1].health().Links[0].Origin
-					return own != "" && own != health.NoOrigin && c.Nodes[2].health().Links[0].Origin == health.NoOrigin
+					own := c.Nodes[1].checkup.Report().Links[0].Origin
+					return own != "" && own != health.NoOrigin && c.Nodes[2].checkup.Report().Links[0].Origin == health.NoOrigin
 				})
 			}
 			for id, n := range c.Nodes {

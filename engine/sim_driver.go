@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,8 +10,6 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/commit"
-	"github.com/paxbench/paxbench/engine/internal/handover"
-	"github.com/paxbench/paxbench/engine/internal/headroom"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -48,7 +45,8 @@ type Driver struct {
 	disk   *commit.Steps
 	usage  []Usage
 
-	inquireAt int64 // by DriverConfig.Clock
+	inquireAt     int64         // by DriverConfig.Clock
+	speedInterval time.Duration // see driverTuning
 
 	hiddenControls
 }
@@ -123,19 +121,11 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 	}
 	given := c
 	c = c.withDefaults()
-	d := &Driver{c: dc}
+	tuning := hidden.Get(&dc.driverTuning)
+	d := &Driver{c: dc, speedInterval: tuning.SpeedInterval}
 	*hidden.Get(&d.hiddenControls) = controls{d}
-	d.n = &Node{
-		c: c, log: c.Logger.With("node", uint32(c.Node)), driver: d,
-		stopping: make(chan struct{}), stopped: make(chan struct{}),
-	}
-	d.n.divideMemory(dc.Limits)
-	d.n.monitor.start(&c)
-	d.n.gate.Fix(c.BatchInterval)
-	d.n.gate.Adapt(hidden.Get(&dc.driverTuning).BatchInterval)
-	d.n.speed.start(d.n, cmp.Or(hidden.Get(&dc.driverTuning).SpeedInterval, handover.Interval))
-	d.n.headroom.init(d.n)
-	d.n.server, d.n.relay = d.n.newServer(), d.n.newRelay()
+	d.n = newNode(c, dc.Limits, d)
+	d.n.gate.Adapt(tuning.BatchInterval)
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
@@ -145,6 +135,7 @@ func NewDriver(c Config, dc DriverConfig) (*Driver, error) {
 	n := d.n
 	n.net = c.Transport
 	n.links = n.newLinks()
+	n.connectDuties()
 	for range c.Groups {
 		g := &GroupDriver{d: d}
 		*hidden.Get(&g.hiddenGroupControls) = groupControls{g}
@@ -242,22 +233,16 @@ func (d *GroupDriver) Group() *Group { return d.g }
 // the node's speed with its peers' when that is due.
 func (d *Driver) Watch() {
 	if d.Err() == nil {
-		d.n.monitorTick()
-		d.n.speed.stepIfDue()
+		d.n.monitor.Tick()
+		d.n.speed.StepIfDue()
 	}
 }
 
 // ReportCapacity takes the place of measuring the memory and the disk. bytes is the size to which the node's key-value
 // stores may grow, or math.MaxInt64.
 func (d controls) ReportCapacity(bytes int64) {
-	if d.Err() != nil {
-		return
-	}
-	d.n.headroom.ceilings.step(headroom.Report{Capacity: min(bytes, headroom.Unlimited)})
-	if bytes == headroom.Critical {
-		for _, g := range d.n.groups {
-			g.snapshots.DropFallbacks()
-		}
+	if d.Err() == nil {
+		d.n.headroom.Simulate(bytes)
 	}
 }
 
@@ -313,7 +298,7 @@ func (d groupControls) Degrade(to wire.NodeID) { d.g.loop.HandOver(to, "it is to
 func (d groupControls) Verdict() string { return d.g.loop.Verdict().String() }
 
 // Gone reports to the node that a peer's process has exited, as a transport would. The report may be false.
-func (d *Driver) Gone(id wire.NodeID) { d.n.peerGone(id) }
+func (d *Driver) Gone(id wire.NodeID) { d.n.monitor.PeerGone(id) }
 
 // Lease returns the published lease. Its Until field is a DriverConfig.Clock time.
 func (d *GroupDriver) Lease() paxos.Lease { return d.g.loop.Lease().Load() }

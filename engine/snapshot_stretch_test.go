@@ -6,12 +6,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/paxbench/paxbench/engine/internal/headroom"
 )
 
 // When the interval follows the state's size, the log's limit must rise with it, also after a restart. The group would
 // otherwise reject commands before a snapshot is due. Nor may the number of segments force an early snapshot.
 func TestLogStretches(t *testing.T) {
-	if free, _, _ := diskSpace(t.TempDir()); free == 0 {
+	if free, _, _ := headroom.DiskSpace(t.TempDir()); free == 0 {
 		t.Skip("the free space is unknown on this system")
 	}
 	synctest.Test(t, func(t *testing.T) {

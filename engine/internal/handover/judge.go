@@ -1,5 +1,5 @@
-// Package handover decides when a degraded leader transfers its leadership. It has no clock, goroutine, lock or I/O, and
-// safety does not depend on it. docs/internals/handover.md explains the design.
+// Package handover decides when a degraded leader transfers its leadership. A Watch measures the node for a Judge, which
+// has no clock, goroutine, lock or I/O. Safety depends on neither. docs/internals/handover.md explains the design.
 //
 // In each step, every voter measures how long the votes of a quorum take to reach it, and reports that commit time to
 // the others. A leader hands over once its commit time is much longer than both its own best and a peer's.

@@ -12,7 +12,10 @@ import (
 	"sync"
 	"time"
 
+	"go.uber.org/atomic"
+
 	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/engine/internal/duty"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/adminapi/reconfig"
 	"github.com/paxbench/paxbench/internal/base/await"
@@ -29,18 +32,8 @@ type Config struct {
 	Via         []string               // addresses of members
 	PeerAddrs   map[wire.NodeID]string // overrides the addresses that the members report
 	TLS         *tls.Config            // has the node's certificate; it is nil without TLS
-}
 
-// Host is the joining node.
-type Host interface {
-	// Pending reports whether the node has yet to learn that the group has added or removed it.
-	Pending(wire.GroupID) bool
-	// Introduce tells the node who the group's voters are. Only they can tell it that it was a member before.
-	Introduce(wire.GroupID, []wire.Member)
-	// Failed reports why an attempt has failed.
-	Failed(error)
-	// Obstacle returns why the node has not joined yet.
-	Obstacle() error
+	Deferred func() error // why the node has not asked yet, if its command decides that; it may be nil
 }
 
 const (
@@ -53,24 +46,71 @@ const (
 	pauseRefusedMax = time.Minute
 )
 
-type joiner struct {
+// Joiner is a node's own request to be added.
+type Joiner struct {
 	Config
-	host   Host
-	finder *finder
+	n        *duty.Node
+	finder   *finder
+	obstacle atomic.Error // why the request has not made the node a member yet, or nil
 }
 
-// Run returns when no group is pending, or when ctx ends.
-func Run(ctx context.Context, c Config, host Host) {
-	j := &joiner{c, host, newFinder(c)}
-	var announcer sync.WaitGroup
-	defer announcer.Wait()
-	ctx, cancel := context.WithCancel(ctx)
+// NewJoiner returns the request of a node. If c.Via is empty, the node asks for nothing, and Run must not be called.
+func NewJoiner(n *duty.Node, c Config) *Joiner {
+	j := &Joiner{Config: c, n: n}
+	if len(c.Via) > 0 {
+		j.obstacle.Store(errors.New("it has asked to be added, and must catch up first"))
+	}
+	return j
+}
+
+// Err returns why the node is not a member of every group yet, or nil.
+func (j *Joiner) Err() error {
+	err := j.obstacle.Load()
+	if j.Deferred != nil {
+		err = j.Deferred()
+	}
+	if err == nil || !slices.ContainsFunc(j.n.Groups, j.isPending) {
+		return nil
+	}
+	return fmt.Errorf("this node has not joined yet: %w", err)
+}
+
+// isPending reports whether the node has yet to learn that the group has added or removed it.
+func (j *Joiner) isPending(g *duty.Group) bool {
+	return !g.Loop.Members().Newest().Used(j.n.ID) && !g.Loop.Status().Removed
+}
+
+// introduce tells the node who the group's voters are. Only they can tell it that it was a member before.
+func (j *Joiner) introduce(g wire.GroupID, voters []wire.Member) {
+	j.n.Groups[g-1].Loop.Introduce(voters)
+}
+
+func (j *Joiner) failed(err error) {
+	if was := j.obstacle.Swap(err); was.Error() != err.Error() {
+		j.n.Log.Warn("cannot join the cluster; will retry", "err", err)
+	}
+}
+
+// Run returns when no group is pending, or when the node stops.
+func (j *Joiner) Run() {
+	defer j.obstacle.Store(nil)
+	j.finder = newFinder(j.Config)
+	var helpers sync.WaitGroup
+	defer helpers.Wait()
+	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	announcer.Go(func() { j.announce(ctx) })
+	helpers.Go(func() {
+		select {
+		case <-j.n.Stopping:
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+	helpers.Go(func() { j.announce(ctx) })
 	for pause := pauseMin; len(j.pending()) > 0; pause *= 2 {
 		err := j.attempt(ctx)
 		if err != nil && ctx.Err() == nil {
-			host.Failed(err)
+			j.failed(err)
 		}
 		if errors.Is(err, api.ErrMembers) {
 			pause = min(max(pause, pauseMax), pauseRefusedMax)
@@ -85,11 +125,11 @@ func Run(ctx context.Context, c Config, host Host) {
 
 // announce keeps telling the cluster why this node has not joined, so that an operator can see it and cancel it. It has its
 // own connections, because an attempt may take an hour.
-func (j *joiner) announce(ctx context.Context) {
+func (j *Joiner) announce(ctx context.Context) {
 	f := newFinder(j.Config)
 	defer f.disconnect()
 	for await.Sleep(ctx, announceEvery) == nil {
-		self := health.Joiner{Node: j.Self.Node, Addr: j.Self.Addr, Reason: j.host.Obstacle().Error()}
+		self := health.Joiner{Node: j.Self.Node, Addr: j.Self.Addr, Reason: j.obstacle.Load().Error()}
 		f.resolve(ctx)
 		f.tell(ctx, self.Op(health.JoiningOp))
 	}
@@ -97,7 +137,7 @@ func (j *joiner) announce(ctx context.Context) {
 
 // checkLinks makes the leader's check in advance. That spares the cluster a change that is bound to fail, and a leader up
 // to v0.6.0 makes no check.
-func (j *joiner) checkLinks(ctx context.Context, leader *reconfig.Listing) error {
+func (j *Joiner) checkLinks(ctx context.Context, leader *reconfig.Listing) error {
 	links := reportedLinks(ctx, leader.Ask)
 	checker := Checker{
 		Cluster: j.Cluster, TLS: j.TLS,
@@ -113,10 +153,10 @@ func (j *joiner) checkLinks(ctx context.Context, leader *reconfig.Listing) error
 	return checker.Check(ctx, j.Self, others)
 }
 
-func (j *joiner) pending() (groups []wire.GroupID) {
-	for g := range wire.GroupID(j.Groups) {
-		if j.host.Pending(g + 1) {
-			groups = append(groups, g+1)
+func (j *Joiner) pending() (groups []wire.GroupID) {
+	for _, g := range j.n.Groups {
+		if j.isPending(g) {
+			groups = append(groups, g.ID)
 		}
 	}
 	return groups
@@ -124,7 +164,7 @@ func (j *joiner) pending() (groups []wire.GroupID) {
 
 // attempt joins group 1 first, because nodes use its members to decide who belongs to the cluster. It asks group 1
 // even if that is not pending, so that a node that was removed halfway does not go on to join the other groups.
-func (j *joiner) attempt(ctx context.Context) error {
+func (j *Joiner) attempt(ctx context.Context) error {
 	defer j.finder.disconnect()
 	j.finder.resolve(ctx)
 	if err := j.joinGroup(ctx, 1); err != nil {
@@ -139,7 +179,7 @@ func (j *joiner) attempt(ctx context.Context) error {
 	return nil
 }
 
-func (j *joiner) joinGroup(ctx context.Context, g wire.GroupID) error {
+func (j *Joiner) joinGroup(ctx context.Context, g wire.GroupID) error {
 	l, err := j.finder.find(ctx, g)
 	if err != nil {
 		return err
@@ -150,7 +190,7 @@ func (j *joiner) joinGroup(ctx context.Context, g wire.GroupID) error {
 		return fmt.Errorf("node %d is an initial member, but no member answered when it started: start it again, on an "+
 			"empty directory", j.Self.Node)
 	case addr == j.Self.Addr: // the node is still catching up, or has lost its data
-		j.host.Introduce(g, votersOf(now))
+		j.introduce(g, votersOf(now))
 		return nil
 	case addr != "": // it must not contact the voters, which would take it for that member without its data
 		return fmt.Errorf("node %d is a member already, at %s: give this node an unused ID and an empty directory, or "+
@@ -158,7 +198,7 @@ func (j *joiner) joinGroup(ctx context.Context, g wire.GroupID) error {
 	case l.Leader != l.Node:
 		return errors.New("the cluster has no leader that this node can reach")
 	}
-	j.host.Introduce(g, votersOf(now))
+	j.introduce(g, votersOf(now))
 	if used := (wire.Membership{Last: l.Highest, Unused: l.Unused}); l.Unused != nil && used.Used(j.Self.Node) {
 		return &api.MembersError{Reason: fmt.Sprintf("node %d was removed, or its id may have been used before, and ids are "+
 			"never used again; the next free id is %d", j.Self.Node, l.Highest+1)}

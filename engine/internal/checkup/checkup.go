@@ -1,0 +1,167 @@
+// Package checkup examines a node's health on request: its links, replicas, stores and memory. The results are the report
+// that 'paxbench status' reads, and the metrics for alerts.
+package checkup
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/internal/admission"
+	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/duty"
+	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/base/budget"
+	"github.com/paxbench/paxbench/internal/base/doubt"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// Checkup holds the parts of a node that it examines. It is safe for concurrent use.
+type Checkup struct {
+	Node        *duty.Node
+	TCP         *transport.TCP // nil with another transport, and Report must not be called then
+	Admission   *admission.Controller
+	Repairs     *recovery.Repairs
+	Budget      *budget.Budget
+	StoreMemory *upkeep.StoreMemory
+	Command     *health.Command
+}
+
+// linkCheckTimeout is how long a health report waits for a peer to answer on a new connection.
+const linkCheckTimeout = time.Second
+
+// Report checks the node's links and samples its state hashes. It takes about a second if a peer or a state machine
+// hangs.
+func (c *Checkup) Report() *health.Report {
+	peers := c.Node.Peers()
+	r := &health.Report{Run: c.TCP.Life(), Waits: c.Admission.Waits(), Links: make([]health.Link, len(peers)),
+		Groups: make([]health.Group, len(c.Node.Groups)), Store: c.storeReport(), Memory: c.Memory()}
+	ctx, cancel := c.Node.Within(linkCheckTimeout)
+	defer cancel()
+	var wait sync.WaitGroup
+	for i, id := range peers {
+		wait.Go(func() {
+			s := c.TCP.CheckLink(ctx, id)
+			r.Links[i] = health.Link{Peer: id, Addr: s.Addr, Reason: s.Reason, Inbound: s.Inbound, Absent: health.IsAbsent(s.Err)}
+			if s.Err != nil {
+				r.Links[i].Error = strings.ReplaceAll(s.Err.Error(), "transport: ", "")
+			}
+		})
+	}
+	verdict := doubt.Intact
+	for i, g := range c.Node.Groups {
+		of, p := &r.Groups[i], g.Loop.Members()
+		of.Members, of.Changing = p.Newest().Slot, len(p.Configs) > 1 || g.Loop.Changing() != nil
+		// Only voters count, because a read replica always reports that the membership has changed.
+		r.Changed = r.Changed || p.Changed && p.Newest().Has(c.Node.ID)
+		r.NeedsAll = r.NeedsAll || g.Loop.Situation().NeedsAll
+		verdict = max(verdict, g.Loop.Verdict())
+		c.addQuorums(g, &r.Quorums)
+		if g.Store != nil { // so that the report does not call a node ready whose files were just deleted
+			g.Applier.Scrub(g.Store.Missing, false)
+		}
+		wait.Add(1)
+		g.Applier.ReadState(func(st *apply.State, busy string) {
+			defer wait.Done()
+			if of.Busy = busy; st != nil && !c.Node.IsAuxiliary() {
+				wait.Add(1)
+				g.Applier.Samples(func(samples []health.Sample) {
+					of.Samples = samples
+					wait.Done()
+				})
+			}
+		})
+	}
+	wait.Wait()
+	r.Verdict = verdict.String()
+	r.NeedsPeers = c.Admission.NeedsPeers()
+	r.Repairs = c.Repairs.Found()
+	r.Unsaved = slices.ContainsFunc(c.Node.Groups, func(g *duty.Group) bool { return g.Applier.StoreLost() != nil })
+	lags := c.Lags()
+	for i, id := range peers {
+		r.Links[i].Lag = lags[id]
+	}
+	for _, m := range c.Admission.Mismatches() {
+		if i := slices.Index(peers, m.Peer); i >= 0 && m.Setting == identity.Origin {
+			r.Links[i].Origin = m.Own
+		}
+	}
+	if settings := c.Command.Settings; settings != nil {
+		r.Settings = settings()
+	}
+	r.NoMembers = len(c.Node.Members().Newest().Members) == 0
+	r.Start = c.Command.Start
+	r.Build = c.Admission.BuildReport()
+	r.Dialer = c.Admission.Dialer()
+	return r
+}
+
+// addQuorums adds the group's configurations, and the result of a removal that is not chosen yet. An addition that is not
+// chosen yet needs no entry: it waits for its node, which then supplies the one more vote that a quorum may need.
+func (c *Checkup) addQuorums(g *duty.Group, all *health.Quorums) {
+	add := func(m *wire.Membership, without wire.NodeID) {
+		var voters []wire.NodeID
+		for _, member := range m.Members {
+			if member.Node != without {
+				voters = append(voters, member.Node)
+			}
+		}
+		q := c.Node.Quorums.Of(len(voters))
+		all.Add(health.Quorum{Voters: voters, Needed: max(q.Prepare, q.Accept)})
+	}
+	members := g.Loop.Members()
+	for i := range members.Configs {
+		add(&members.Configs[i], 0)
+	}
+	if change := g.Loop.Changing(); change != nil {
+		add(members.Newest(), change.Remove)
+	}
+}
+
+// Lags returns how far each peer is behind in the groups that this node leads.
+func (c *Checkup) Lags() map[wire.NodeID]health.Lag {
+	lags := make(map[wire.NodeID]health.Lag)
+	for _, g := range c.Node.Groups {
+		for _, l := range g.Loop.Lags() {
+			lags[l.Node] = lags[l.Node].Max(health.Lag{Slots: l.Slots, Seconds: float64(l.Ticks) * c.Node.Tick.Seconds()})
+		}
+	}
+	return lags
+}
+
+// storeReport returns the size of the node's states.
+func (c *Checkup) storeReport() (r health.Store) {
+	for _, g := range c.Node.Groups {
+		s, files := g.Applier.StateSize(), uint64(0)
+		if g.Store != nil {
+			files = uint64(g.Store.Bytes.Load())
+		}
+		r.Bytes, r.QuotaBytes, r.DiskBytes = r.Bytes+s.Bytes, r.QuotaBytes+s.Quota, r.DiskBytes+files
+		r.Keys, r.DeletedKeys = r.Keys+s.Keys, r.DeletedKeys+s.DeletedKeys
+		if s.Quota > 0 {
+			r.QuotaUsed = max(r.QuotaUsed, float64(s.Bytes)/float64(s.Quota))
+		}
+		r.SnapshotRoom += g.Snapshots.Room(uint64(g.StateBytes()))
+	}
+	return r
+}
+
+// Memory returns the use of each part of the budget.
+func (c *Checkup) Memory() health.Memory {
+	b := c.Budget
+	m := health.Memory{Budget: b.Total}
+	for _, p := range b.Parts {
+		used := p.Used()
+		if p == b.Stores {
+			used = c.StoreMemory.Used.Load()
+		}
+		m.Used += used
+		m.Parts = append(m.Parts, health.MemoryPart{Name: p.Name, Budget: p.Assigned(), Used: used})
+	}
+	return m
+}

@@ -1,0 +1,80 @@
+// Package scrub checks and measures a node's stores on disk, a part at a time. If a store has lost files, it stops the node
+// once the state is saved.
+package scrub
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/engine/internal/duty"
+	"github.com/paxbench/paxbench/engine/internal/recovery"
+)
+
+// In each interval, the node scrubs a part of the stores of at most scrubGroups groups.
+const (
+	scrubInterval = time.Second
+	scrubGroups   = 16
+)
+
+// Scrubber checks the stores of one node.
+type Scrubber struct {
+	n      *duty.Node
+	groups []*duty.Group // those with a store
+}
+
+// New notes the files of each store, and sets duty.Group.Store. The appliers must not be running yet.
+func New(n *duty.Node, settings *recovery.Settings) *Scrubber {
+	s := &Scrubber{n: n}
+	for _, g := range n.Groups {
+		if g.Applier.OnDisk() {
+			_, checked := g.Applier.Machine().(api.Checker)
+			w := &recovery.StoreWatch{Settings: settings, Group: g.ID, Checked: checked}
+			_ = w.Missing() // the first call only notes the files
+			w.Measure()
+			g.Store = w
+			s.groups = append(s.groups, g)
+		}
+	}
+	return s
+}
+
+// Run scrubs and measures the stores until the node stops. It returns at once if there are none.
+func (s *Scrubber) Run() {
+	for next := 0; len(s.groups) > 0 && s.n.Sleep(scrubInterval); {
+		for range min(len(s.groups), scrubGroups) {
+			g := s.groups[next]
+			g.Applier.Scrub(g.Store.Missing, true)
+			g.Store.Measure()
+			next = (next + 1) % len(s.groups)
+		}
+		for _, g := range s.groups {
+			if err := g.Applier.StoreLost(); err != nil {
+				s.rescue(err)
+				return
+			}
+		}
+	}
+}
+
+// rescue stops the node after a store has lost files. It waits until every group has checked its own files, because the
+// cause may have hit several, and until those that have lost some have saved their state.
+func (s *Scrubber) rescue(cause error) {
+	for saved := false; !saved; {
+		for _, g := range s.groups {
+			g.Applier.Scrub(g.Store.Missing, false)
+		}
+		for wait := true; wait; wait = slices.ContainsFunc(s.groups, func(g *duty.Group) bool { return g.Applier.Scrubbing() }) {
+			if !s.n.Sleep(scrubInterval / 20) {
+				return
+			}
+		}
+		saved = !slices.ContainsFunc(s.groups, func(g *duty.Group) bool { return !g.Applier.Saved() })
+	}
+	if !errors.Is(cause, api.ErrStoreFailed) {
+		cause = fmt.Errorf("%w: %w", api.ErrStoreFailed, cause)
+	}
+	s.n.Fail(fmt.Errorf("%w; the state is saved in a snapshot", cause))
+}
