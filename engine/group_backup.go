@@ -143,16 +143,16 @@ func (g *Group) snapshotOf(at wire.Slot, wait func() bool) (*snapshot.File, erro
 	return f, err
 }
 
-// digest returns the hashes of the state at the given slot; see apply.Applier.Digest. It sleeps as copyOf does.
+// digest returns the hashes of the state at the given slot; see apply.Digests.Digest. It sleeps as copyOf does.
 func (g *Group) digest(at wire.Slot, wait func() bool) (health.Digest, error) {
-	done := g.applier.Digest(at)
+	done := g.applier.Digests.Digest(at)
 	for polls := 1; wait(); polls++ {
 		select {
 		case d := <-done:
 			return d, nil
 		default:
 			if polls%20 == 0 {
-				g.applier.ExpireDigests()
+				g.applier.Digests.ExpireDigests()
 			}
 		}
 	}

@@ -112,13 +112,13 @@ func (g *Group) Status() Status {
 }
 
 // StateSize returns the size of this replica's state. It is zero unless the state machine is a [Sizer].
-func (g *Group) StateSize() StateSize { return g.applier.StateSize() }
+func (g *Group) StateSize() StateSize { return g.applier.Sizes.StateSize() }
 
 // readStatus calls fn exactly once with the group's status. fn runs on one of the engine's goroutines and must not
 // block.
 func (g *Group) readStatus(fn func(Status)) {
 	about := g.node.about(g)
-	g.applier.ReadState(func(a *apply.State, busy string) {
+	g.applier.Status.ReadState(func(a *apply.State, busy string) {
 		s := g.statusNow(a, busy)
 		s.NodeStatus = about
 		fn(s)

@@ -124,8 +124,8 @@ func (a admissionGroup) Barrier(fn func())     { _ = a.g.GoBarrier(onSuccess(fn)
 func (a admissionGroup) ReadBarrier(fn func()) { _ = a.g.requests.GoReadBarrier(onSuccess(fn)) }
 
 func (a admissionGroup) NextStamp() apply.Stamp { return a.g.applier.NextStamp() }
-func (a admissionGroup) LacksSchema() bool      { return a.g.applier.LacksSchema() }
-func (a admissionGroup) Build() admission.Build { return a.g.applier }
+func (a admissionGroup) LacksSchema() bool      { return a.g.applier.Typed.LacksSchema() }
+func (a admissionGroup) Build() admission.Build { return &a.g.applier.Typed }
 
 func (a admissionGroup) Propose(d wire.Directive, done func()) {
 	if a.ProposeDirective(d, 0, CompletionFunc(func(*Result) { done() })) != wire.StatusOK {
@@ -134,7 +134,7 @@ func (a admissionGroup) Propose(d wire.Directive, done func()) {
 }
 
 func (a admissionGroup) Sample(urgent bool, fn func([]health.Sample)) {
-	a.g.applier.ReadSamples(urgent, fn)
+	a.g.applier.Hashes.ReadSamples(urgent, fn)
 }
 
 // onSuccess is a CommandDone that ignores failures.

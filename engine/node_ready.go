@@ -71,9 +71,9 @@ func (n *Node) caughtUp() error {
 		switch goal, hung := g.loop.Progress(); {
 		case hung:
 			return fmt.Errorf("group %d: the state machine hangs in %s", g.id, g.applier.BusyWith())
-		case g.applier.StoreLost() != nil:
+		case g.applier.Scrubber.StoreLost() != nil:
 			return fmt.Errorf("group %d: do not stop this node before it has saved its state: %w", g.id,
-				g.applier.StoreLost())
+				g.applier.Scrubber.StoreLost())
 		case s.Removed:
 			return fmt.Errorf("group %d: this node has been removed", g.id)
 		case s.Suspect != "":

@@ -27,8 +27,8 @@ func (n *Node) schemaDigest() string {
 	sum := sha256.New()
 	size := 0
 	for _, g := range n.groups {
-		sum.Write(g.applier.Schema())
-		size += len(g.applier.Schema())
+		sum.Write(g.applier.Typed.Schema())
+		size += len(g.applier.Typed.Schema())
 	}
 	if size == 0 || n.c.auxiliary() {
 		return ""
@@ -48,12 +48,12 @@ func chosenSlots(cores []*paxos.Replica) (slots []wire.Slot) {
 // checks stop the node later, for what it has yet to learn from its peers.
 func (n *Node) checkLog(chosen []wire.Slot) error {
 	for i, g := range n.groups {
-		if g.applier.Schema() == nil || n.c.auxiliary() {
+		if g.applier.Typed.Schema() == nil || n.c.auxiliary() {
 			continue
 		}
 		if g.awaitReplay(chosen[i]) {
 			passed := make(chan struct{})
-			g.applier.CheckLog(func() { close(passed) })
+			g.applier.Typed.CheckLog(func() { close(passed) })
 			n.wait(replayStall, passed, n.stopping, nil)
 		}
 		if err := n.Err(); err != nil {
@@ -88,7 +88,7 @@ func (n *Node) noteLeftovers(cores []*paxos.Replica) {
 	}
 	for i, g := range n.groups {
 		if s := cores[i].Status(); s.Chosen <= g.applier.Applied() {
-			g.applier.LeftInFlight(s.Last)
+			g.applier.Typed.LeftInFlight(s.Last)
 		}
 	}
 }

@@ -116,7 +116,7 @@ func (h serverHost) Welcome(id wire.GroupID) []byte {
 	}
 	if g := n.Group(id); g != nil {
 		w.Members = n.addrs.Members(&g.view)
-		w.SlowQueries = g.applier.HasSlowQueries()
+		w.SlowQueries = g.applier.Reader.HasSlowQueries()
 		if !g.loop.Alone() {
 			w.Leader = g.loop.Leader()
 		}

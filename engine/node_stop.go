@@ -65,9 +65,9 @@ func startRetiring(ctx context.Context, groups []*Group) (retiring []*Group) {
 // drainTyped lets each typed state machine execute the commands in flight, so that its last snapshot has them. It gives up
 // if there is no quorum.
 func (n *Node) drainTyped() {
-	groups := slices.DeleteFunc(slices.Clone(n.groups), func(g *Group) bool { return !g.applier.SavesAtClose() })
+	groups := slices.DeleteFunc(slices.Clone(n.groups), func(g *Group) bool { return !g.applier.Typed.SavesAtClose() })
 	for _, g := range groups {
-		g.applier.BeginClose()
+		g.applier.Typed.BeginClose()
 		g.loop.Nudge()
 	}
 	ctx, cancel := n.view.Within(n.closeTimeout / 5)
@@ -154,12 +154,12 @@ func (n *Node) closeTransport() error {
 // unlocks the directory.
 func (n *Node) closeTyped(save bool) error {
 	errs := make([]error, len(n.groups))
-	typed := slices.DeleteFunc(slices.Clone(n.groups), func(g *Group) bool { return g.applier.Schema() == nil })
+	typed := slices.DeleteFunc(slices.Clone(n.groups), func(g *Group) bool { return g.applier.Typed.Schema() == nil })
 	for groups := range slices.Chunk(typed, apply.SnapshotsAtOnce) {
 		var wait sync.WaitGroup
 		for _, g := range groups {
 			// If this build has replayed the log wrongly, the previous one must get to replay it again.
-			wait.Go(func() { errs[g.id-1] = g.applier.CloseTyped(save && !n.admission.AlwaysDiffered(g.id)) })
+			wait.Go(func() { errs[g.id-1] = g.applier.Typed.Close(save && !n.admission.AlwaysDiffered(g.id)) })
 		}
 		wait.Wait()
 	}

@@ -15,7 +15,7 @@ import (
 // A schema does not show what the commands do. An edited build must therefore also compute the same state as its peers.
 // Until the node is ready, a difference stops it. Later it only holds the upgrade back, because a majority may run the build.
 
-// Build is a group's part in the check of a typed state machine's build. The methods are documented at apply.Applier.
+// Build is a group's part in the check of a typed state machine's build. The methods are documented at apply.Typed.
 type Build interface {
 	CheckBuild() bool
 	Edited() bool

@@ -186,8 +186,8 @@ func TestStateSkipsTheBacklog(t *testing.T) {
 	got := make(chan *State, 1)
 	sm.gate = func() {
 		sm.gate = nil
-		a.ReadState(func(st *State, _ string) { got <- st })
-		for !a.status.urgent.Load() && len(got) == 0 {
+		a.Status.ReadState(func(st *State, _ string) { got <- st })
+		for !a.Status.urgent.Load() && len(got) == 0 {
 			time.Sleep(time.Millisecond)
 		}
 	}

@@ -31,75 +31,75 @@ type backgroundQuery struct {
 }
 
 // HasSlowQueries reports whether the state machine may run queries in the background.
-func (a *Applier) HasSlowQueries() bool { return a.concurrent != nil }
+func (r *Reader) HasSlowQueries() bool { return r.concurrent != nil }
 
-// slow reports whether req must run in the background, and notes that in a.concurrency.
-func (a *Applier) slow(req []byte) bool {
-	if a.concurrent != nil {
-		a.concurrency = min(a.concurrent.QueryConcurrency(req), backgroundMax)
+// slow reports whether req must run in the background, and notes that in r.concurrency.
+func (r *Reader) slow(req []byte) bool {
+	if r.concurrent != nil {
+		r.concurrency = min(r.concurrent.QueryConcurrency(req), backgroundMax)
 	}
-	return a.concurrency > 0
+	return r.concurrency > 0
 }
 
 // startQueries starts the queued queries in order, as far as their limits allow. It fails the obsolete ones at the
 // front regardless. Behind a query that hangs, they would otherwise use up Limits.ClientBytes, which commands need too.
-func (a *Applier) startQueries() {
-	for len(a.queued) > 0 && (len(a.running) < a.queued[0].limit || a.obsolete(a.queued[0].q)) {
-		b := a.queued[0]
-		a.queued[0], a.queued = nil, a.queued[1:]
+func (r *Reader) startQueries() {
+	for len(r.queued) > 0 && (len(r.running) < r.queued[0].limit || r.obsolete(r.queued[0].q)) {
+		b := r.queued[0]
+		r.queued[0], r.queued = nil, r.queued[1:]
 		switch q := b.q; {
-		case a.dead || a.stopped:
-			q.Fail(a.requests, wire.StatusClosed)
+		case r.a.dead || r.a.stopped:
+			q.Fail(r.a.requests, wire.StatusClosed)
 		case q.Gone(0): // the rest of its block may still be wanted
-			a.answerQuery(q, b.epoch)
-		case !a.expire(q):
-			a.start(b)
+			r.answerQuery(q, b.epoch)
+		case !r.expire(q):
+			r.start(b)
 		}
 	}
 }
 
-func (a *Applier) start(b *backgroundQuery) {
+func (r *Reader) start(b *backgroundQuery) {
 	req := b.q.Req
 	if reqs := wire.Questions(req, b.q.Count); b.q.Count > 0 {
 		req, _ = reqs.Next()
 	}
 	var finish func(dst []byte) ([]byte, error)
-	a.enter(callQuery)
-	a.protect(&b.err, func() { finish = a.concurrent.BeginQuery(req) })
-	a.enter(callNone)
-	b.slot, b.buf, a.running = a.applied, wire.Get(cap(a.answer)), append(a.running, b)
+	r.a.enter(callQuery)
+	r.protect(&b.err, func() { finish = r.concurrent.BeginQuery(req) })
+	r.a.enter(callNone)
+	b.slot, b.buf, r.running = r.a.applied, wire.Get(cap(r.answer)), append(r.running, b)
 	b.run = sync.OnceFunc(func() {
 		if b.err == nil {
-			a.protect(&b.err, func() { b.body, b.err = finish(b.buf.Bytes()) })
+			r.protect(&b.err, func() { b.body, b.err = finish(b.buf.Bytes()) })
 		}
-		a.put(item{kind: itemAnswer, answer: b})
+		r.a.put(item{kind: itemAnswer, answer: b})
 	})
-	a.c.Go(b.run) // if the node is stopping, awaitQueries runs it
+	r.a.c.Go(b.run) // if the node is stopping, awaitQueries runs it
 }
 
 // awaitQueries waits until no query runs in the background. It runs those itself whose goroutine has yet to start, as in
 // a simulation.
-func (a *Applier) awaitQueries() {
-	a.enter(callQuery)
-	for _, b := range a.running {
+func (r *Reader) awaitQueries() {
+	r.a.enter(callQuery)
+	for _, b := range r.running {
 		b.run()
 	}
-	a.enter(callNone)
+	r.a.enter(callNone)
 }
 
 // deliver completes a query whose function has returned.
-func (a *Applier) deliver(b *backgroundQuery) {
-	a.running = slices.DeleteFunc(a.running, func(other *backgroundQuery) bool { return other == b })
-	a.out, a.concurrency = wire.Answer{Slot: b.slot}, 0
-	if a.growAnswer(b.body); b.q.Count > 0 {
-		a.answers = a.answers[:0]
-		a.appendAnswer(b.q, b.body, b.err)
-		a.out.Body = a.answers
+func (r *Reader) deliver(b *backgroundQuery) {
+	r.running = slices.DeleteFunc(r.running, func(other *backgroundQuery) bool { return other == b })
+	r.out, r.concurrency = wire.Answer{Slot: b.slot}, 0
+	if r.growAnswer(b.body); b.q.Count > 0 {
+		r.answers = r.answers[:0]
+		r.appendAnswer(b.q, b.body, b.err)
+		r.out.Body = r.answers
 	} else {
-		a.checkQuery(b.err)
-		a.out.Status, a.out.Body = outcomeOf(b.body, b.err)
+		r.checkQuery(b.err)
+		r.out.Status, r.out.Body = outcomeOf(b.body, b.err)
 	}
-	a.finish(b.q, b.epoch)
+	r.finish(b.q, b.epoch)
 	b.buf.Release()
-	a.startQueries()
+	r.startQueries()
 }

@@ -76,8 +76,8 @@ func TestBackgroundQueryHangs(t *testing.T) {
 		a.Query(&request.Query{To: &got, Until: h.now + 1})
 		a.Step()
 	}
-	if len(got) != 8 || len(a.queued) != 1 {
-		t.Errorf("%d queries have ended, and %d wait", len(got), len(a.queued))
+	if len(got) != 8 || len(a.Reader.queued) != 1 {
+		t.Errorf("%d queries have ended, and %d wait", len(got), len(a.Reader.queued))
 	}
 	a.Release()
 }

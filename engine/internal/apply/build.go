@@ -25,59 +25,61 @@ type buildCheck struct {
 const snapshotDeferralMax = 90 * time.Second
 
 // publish follows each change of the state.
-func (t *typedMachine) publish() {
-	t.build.edited.Store(t.Edited())
-	if err := t.Objection(); err != t.build.objection.Load() {
+func (t *Typed) publish() {
+	t.build.edited.Store(t.sm.Edited())
+	if err := t.sm.Objection(); err != t.build.objection.Load() {
 		t.build.objection.Store(err)
 	}
 }
 
 // Edited reports whether the state machine is typed, and its build seems to be another than the log was written for.
-func (a *Applier) Edited() bool { return a.typed != nil && a.typed.build.edited.Load() }
+func (t *Typed) Edited() bool { return t.sm != nil && t.build.edited.Load() }
 
 // AcceptBuild lets an edited build take snapshots.
-func (a *Applier) AcceptBuild() {
-	if a.typed != nil {
-		a.typed.build.accepted.Store(true)
+func (t *Typed) AcceptBuild() {
+	if t.sm != nil {
+		t.build.accepted.Store(true)
 	}
 }
 
 // RefuseBuild stops the node.
-func (a *Applier) RefuseBuild(why error) { a.put(item{kind: itemCall, call: func() { a.stopOn(why) }}) }
+func (t *Typed) RefuseBuild(why error) {
+	t.a.put(item{kind: itemCall, call: func() { t.a.stopOn(why) }})
+}
 
 // DistrustBuild makes why the Objection of an edited build, until the node restarts.
-func (a *Applier) DistrustBuild(why error) { a.typed.build.distrust.Store(why) }
+func (t *Typed) DistrustBuild(why error) { t.build.distrust.Store(why) }
 
 // Objection returns why the state must be neither saved nor upgraded, or nil. Another build can then still compute the
 // right state from the log.
-func (a *Applier) Objection() error {
-	if !a.Edited() {
+func (t *Typed) Objection() error {
+	if !t.Edited() {
 		return nil
 	}
-	return cmp.Or(a.typed.build.objection.Load(), a.typed.build.distrust.Load())
+	return cmp.Or(t.build.objection.Load(), t.build.distrust.Load())
 }
 
 // defersSnapshot reports whether the node may yet refuse the build that has computed the state.
-func (a *Applier) defersSnapshot() bool {
-	if !a.Edited() {
+func (t *Typed) defersSnapshot() bool {
+	if !t.Edited() {
 		return false
 	}
-	a.noteDrop(true)
-	b := &a.typed.build
-	if b.accepted.Load() && !a.Unconfirmed() {
+	t.noteDrop(true)
+	b := &t.build
+	if b.accepted.Load() && !t.Unconfirmed() {
 		b.deferredUntil = 0
 		return false
 	}
-	b.deferredUntil = cmp.Or(b.deferredUntil, a.host.Now()+int64(snapshotDeferralMax))
-	return a.host.Now() < b.deferredUntil
+	b.deferredUntil = cmp.Or(b.deferredUntil, t.a.host.Now()+int64(snapshotDeferralMax))
+	return t.a.host.Now() < b.deferredUntil
 }
 
 // CheckLog stops the node if this build does not fit the log so far. Otherwise it calls passed. The state machine must
 // have a Schema.
-func (a *Applier) CheckLog(passed func()) {
-	a.put(item{kind: itemCall, call: func() {
-		a.stopOn(a.typed.CheckLog(false))
-		if !a.dead {
+func (t *Typed) CheckLog(passed func()) {
+	t.a.put(item{kind: itemCall, call: func() {
+		t.a.stopOn(t.sm.CheckLog(false))
+		if !t.a.dead {
 			passed()
 		}
 	}})
@@ -85,36 +87,38 @@ func (a *Applier) CheckLog(passed func()) {
 
 // CheckBuild reports whether this build fits the log and can migrate the state. The first call, for which the node must
 // have caught up, starts the check. A failure stops the node.
-func (a *Applier) CheckBuild() bool {
-	t := a.typed
-	if t == nil {
+func (t *Typed) CheckBuild() bool {
+	if t.sm == nil {
 		return true
 	}
 	if !t.build.checking.Swap(true) {
-		a.put(item{kind: itemCall, call: func() {
-			a.stopOn(a.checkData())
-			t.build.checked.Store(!a.dead)
+		t.a.put(item{kind: itemCall, call: func() {
+			t.a.stopOn(t.checkData())
+			t.build.checked.Store(!t.a.dead)
 		}})
 	}
 	return t.build.checked.Load()
 }
 
-func (a *Applier) checkData() error {
-	if err := a.typed.CheckLog(true); err != nil {
+func (t *Typed) checkData() error {
+	if err := t.sm.CheckLog(true); err != nil {
 		return err
 	}
-	a.noteDrop(true)
+	t.noteDrop(true)
 	// Once the previous build is locked out, this one must run. The leader's trial then keeps the old version in force.
-	lockedOut := a.c.Stored().Version >= a.c.Version && a.sessions.Commands > 0
-	if a.Version() >= a.c.Version || lockedOut {
+	lockedOut := t.a.c.Stored().Version >= t.a.c.Version && t.a.sessions.Commands > 0
+	if t.a.Version() >= t.a.c.Version || lockedOut {
 		return nil
 	}
-	if err := a.tryMigration(a.c.Version); err != nil {
+	if err := t.tryMigration(t.a.c.Version); err != nil {
 		return fmt.Errorf("engine: this build cannot migrate a copy of the state from version %d to %d. The data is intact: "+
-			"correct the migration, or run the previous build and correct the data: %w", a.Version(), a.c.Version, err)
+			"correct the migration, or run the previous build and correct the data: %w", t.a.Version(), t.a.c.Version, err)
 	}
 	return nil
 }
 
 // Comparable reports whether the replica has a hash, which it has from its first batch on.
-func (a *Applier) Comparable() bool { return a.typed != nil && a.shared.hashing.Load() }
+func (t *Typed) Comparable() bool { return t.sm != nil && t.a.shared.hashing.Load() }
+
+// Commands returns the number of commands executed up to the applied slot.
+func (t *Typed) Commands() uint64 { return t.a.Commands() }

@@ -83,10 +83,10 @@ func TestFailedRestoreIsReported(t *testing.T) {
 func TestFailedStoreIsLeftAlone(t *testing.T) {
 	for name, then := range map[string]func(*lazyStore){
 		"close":   func(s *lazyStore) { _ = s.a.CloseStore(true) },
-		"barrier": func(s *lazyStore) { s.a.commitUpTo(2) },
-		"retry":   func(s *lazyStore) { s.a.commitIfDue(true) },
-		"digest":  func(s *lazyStore) { s.a.digest(make(chan health.Digest, 1)) },
-		"scrub":   func(s *lazyStore) { s.a.Scrub(func() error { return errInjected }, false); s.step() },
+		"barrier": func(s *lazyStore) { s.a.store.commitUpTo(2) },
+		"retry":   func(s *lazyStore) { s.a.store.commitIfDue(true) },
+		"digest":  func(s *lazyStore) { s.a.Digests.digest(make(chan health.Digest, 1)) },
+		"scrub":   func(s *lazyStore) { s.a.Scrubber.Scrub(func() error { return errInjected }, false); s.step() },
 		"slot":    func(s *lazyStore) { s.apply(3) },
 	} {
 		s := openLazyStore(t, t.TempDir())
@@ -98,7 +98,7 @@ func TestFailedStoreIsLeftAlone(t *testing.T) {
 		s.apply(s.a.applied + 1)
 		s.applyErr = nil
 		executed := s.n
-		if then(s); s.durableSlot() != 1 || s.snapshots != 0 || s.n != executed || s.a.StoreLost() != nil {
+		if then(s); s.durableSlot() != 1 || s.snapshots != 0 || s.n != executed || s.a.Scrubber.StoreLost() != nil {
 			t.Errorf("%s: the store has confirmed %q, with %d snapshots and %d more commands", name, s.durable,
 				s.snapshots, s.n-executed)
 		}
@@ -116,17 +116,17 @@ func TestFailedStoreIsLeftAlone(t *testing.T) {
 // caller would otherwise read a store that lacks acknowledged writes.
 func TestBarrierNeedsAConfirmedCommit(t *testing.T) {
 	s := openLazyStore(t, t.TempDir())
-	if s.apply(3); !s.a.commitUpTo(3) || s.durableSlot() != 3 {
+	if s.apply(3); !s.a.store.commitUpTo(3) || s.durableSlot() != 3 {
 		t.Errorf("the store has confirmed %q", s.durable)
 	}
 	s.createErr = errInjected
-	if s.apply(4); s.a.commitUpTo(4) || !s.a.commitUpTo(3) {
+	if s.apply(4); s.a.store.commitUpTo(4) || !s.a.store.commitUpTo(3) {
 		t.Error("without a checkpoint, a barrier passes at slot 4, or fails at slot 3")
 	}
-	if s.a.checkQuery(errInjected); s.failed != nil {
+	if s.a.Reader.checkQuery(errInjected); s.failed != nil {
 		t.Errorf("an ordinary error of a query has stopped the node: %v", s.failed)
 	}
-	if s.a.checkQuery(api.ErrStoreFailed); s.failed == nil || s.a.commitUpTo(3) {
+	if s.a.Reader.checkQuery(api.ErrStoreFailed); s.failed == nil || s.a.store.commitUpTo(3) {
 		t.Error("a barrier passes although the store has failed")
 	}
 }
@@ -141,13 +141,13 @@ func TestDeletedStoreIsRescued(t *testing.T) {
 			s.a.Vacate()
 			s.step()
 		}
-		if s.apply(4); s.n != 3 || s.a.Saved() || s.durableSlot() != 1 {
-			t.Errorf("%d commands executed, saved: %v, confirmed %q", s.n, s.a.Saved(), s.durable)
+		if s.apply(4); s.n != 3 || s.a.Scrubber.Saved() || s.durableSlot() != 1 {
+			t.Errorf("%d commands executed, saved: %v, confirmed %q", s.n, s.a.Scrubber.Saved(), s.durable)
 		}
 		s.a.dead, s.a.store.paused = paused, paused
-		s.a.Scrub(func() error { return nil }, false)
-		if s.a.Step(); !s.a.Saved() || s.failed != nil {
-			t.Errorf("paused: %v, saved: %v, %v", paused, s.a.Saved(), s.failed)
+		s.a.Scrubber.Scrub(func() error { return nil }, false)
+		if s.a.Step(); !s.a.Scrubber.Saved() || s.failed != nil {
+			t.Errorf("paused: %v, saved: %v, %v", paused, s.a.Scrubber.Saved(), s.failed)
 		}
 	}
 }
@@ -161,7 +161,7 @@ func TestOnlyDamageStopsTheScrub(t *testing.T) {
 	}{{nil, errInjected, true}, {errInjected, errInjected, false}, {nil, syscall.EMFILE, false}} {
 		s := openLazyStore(t, t.TempDir())
 		s.a.sm, s.a.store.scrubAt = faultyMachine{lazyMachine{s}, c.files, c.part}, []byte{1}
-		if s.a.scrubPart(); (s.failed != nil) != c.stops {
+		if s.a.Scrubber.scrubPart(); (s.failed != nil) != c.stops {
 			t.Errorf("%+v: %v", c, s.failed)
 		}
 	}
@@ -183,7 +183,7 @@ func TestDigestIsOfItsSlot(t *testing.T) {
 			s.a.store = nil
 		}
 		s.a.sm = hashedMachine{s.a.sm}
-		s.a.digest(done)
+		s.a.Digests.digest(done)
 		if d := <-done; (d.Content == "") != c.lags {
 			t.Errorf("%+v: %+v", c, d)
 		}

@@ -11,6 +11,12 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
+// Digests hashes an applier's whole state at the slots that are asked for.
+type Digests struct {
+	a       *Applier
+	waiting []*digestRequest
+}
+
 // digestRequest waits for a slot to be applied.
 type digestRequest struct {
 	slot   wire.Slot
@@ -25,66 +31,66 @@ const digestWait = 1e9
 // Digest asks the applier to hash its state once it has applied exactly the given slot. The channel receives one
 // result, which has another slot if the applier is past that one, or stops short of it. The caller must keep
 // calling ExpireDigests while it waits.
-func (a *Applier) Digest(slot wire.Slot) <-chan health.Digest {
+func (ds *Digests) Digest(slot wire.Slot) <-chan health.Digest {
 	done := make(chan health.Digest, 1)
-	a.put(item{kind: itemDigest, digest: &digestRequest{slot: slot, done: done}})
+	ds.a.put(item{kind: itemDigest, digest: &digestRequest{slot: slot, done: done}})
 	return done
 }
 
 // ExpireDigests makes an idle applier answer the requests that have waited too long.
-func (a *Applier) ExpireDigests() { a.put(item{kind: itemDigest}) }
+func (ds *Digests) ExpireDigests() { ds.a.put(item{kind: itemDigest}) }
 
-// serveDigests answers the requests that need not wait any longer.
-func (a *Applier) serveDigests() {
-	waiting := a.digests[:0]
-	for _, q := range a.digests {
-		if q.seen != a.applied || q.giveUp == 0 {
-			q.seen, q.giveUp = a.applied, a.host.Now()+digestWait
+// serve answers the requests that need not wait any longer.
+func (ds *Digests) serve() {
+	waiting := ds.waiting[:0]
+	for _, q := range ds.waiting {
+		if q.seen != ds.a.applied || q.giveUp == 0 {
+			q.seen, q.giveUp = ds.a.applied, ds.a.host.Now()+digestWait
 		}
 		switch {
-		case q.slot == a.applied:
-			a.digest(q.done)
-		case q.slot < a.applied || a.host.Now() > q.giveUp:
-			q.done <- health.Digest{Slot: a.applied}
+		case q.slot == ds.a.applied:
+			ds.digest(q.done)
+		case q.slot < ds.a.applied || ds.a.host.Now() > q.giveUp:
+			q.done <- health.Digest{Slot: ds.a.applied}
 		default:
 			waiting = append(waiting, q)
 		}
 	}
-	a.digests = waiting
+	ds.waiting = waiting
 }
 
 // digest hashes the current state in the background. The result has no content if a snapshot cannot be taken now.
-func (a *Applier) digest(done chan<- health.Digest) {
-	d := health.Digest{Slot: a.applied}
+func (ds *Digests) digest(done chan<- health.Digest) {
+	d := health.Digest{Slot: ds.a.applied}
 	// A benchmark's audit also compares the snapshots, for the parts that the hash leaves out.
-	if a.hasSchema() && (a.c.Observer == nil || !a.typed.Partial()) {
-		a.digestTyped(done)
+	if ds.a.Typed.hasSchema() && (ds.a.c.Observer == nil || !ds.a.Typed.sm.Partial()) {
+		ds.digestTyped(done)
 		return
 	}
-	if x, ok := a.sample(); ok && a.Hasher() {
+	if x, ok := ds.a.Hashes.sample(); ok && ds.a.Hasher() {
 		d.Hash = fmt.Sprintf("%016x", x.Hash)
 	} else if ok {
 		d.Results = fmt.Sprintf("%016x", x.Hash)
 	}
-	if o := a.c.Observer; o != nil {
+	if o := ds.a.c.Observer; o != nil {
 		d.Results = fmt.Sprintf("%016x", o.Results())
 	}
-	digester, exact := a.sm.(api.Digester)
-	mayBeEqual := exact || a.Hasher() || a.c.Observer != nil // the snapshots of equal states
+	digester, exact := ds.a.sm.(api.Digester)
+	mayBeEqual := exact || ds.a.Hasher() || ds.a.c.Observer != nil // the snapshots of equal states
 	if !mayBeEqual {
 		done <- d
 		return
 	}
-	if a.store != nil && !a.dead {
-		a.stopOn(a.commit(true))
+	if ds.a.store != nil && !ds.a.dead {
+		ds.a.stopOn(ds.a.store.commit(true))
 	}
-	if a.dead || a.store != nil && a.store.last.slot < a.applied {
+	if ds.a.dead || ds.a.store != nil && ds.a.store.last.slot < ds.a.applied {
 		done <- d
 		return
 	}
-	a.enter(callSnapshot)
-	defer a.enter(callNone)
-	a.snapshots.Read(a.sm.Snapshot, func(r io.Reader) (sum []byte, err error) {
+	ds.a.enter(callSnapshot)
+	defer ds.a.enter(callNone)
+	ds.a.snapshots.Read(ds.a.sm.Snapshot, func(r io.Reader) (sum []byte, err error) {
 		if exact {
 			return digester.Digest(r)
 		}
@@ -99,12 +105,12 @@ func (a *Applier) digest(done chan<- health.Digest) {
 }
 
 // digestTyped is digest for a typed state.
-func (a *Applier) digestTyped(done chan<- health.Digest) {
-	d := health.Digest{Slot: a.applied}
-	if o := a.c.Observer; o != nil {
+func (ds *Digests) digestTyped(done chan<- health.Digest) {
+	d := health.Digest{Slot: ds.a.applied}
+	if o := ds.a.c.Observer; o != nil {
 		d.Results = fmt.Sprintf("%016x", o.Results())
 	}
-	a.hashState(func(hash upkeep.StateHash, err error) {
+	ds.a.Typed.hashes.hashState(func(hash upkeep.StateHash, err error) {
 		switch sum := fmt.Sprintf("%016x", hash.Sum); {
 		case err != nil:
 		case hash.Partial:

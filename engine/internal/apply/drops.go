@@ -39,9 +39,9 @@ func (d *drops) executed(slot wire.Slot) {
 // LeftInFlight says that the slots after the loaded snapshot, up to last, were not chosen when the node stopped cleanly.
 // They need no confirmation: a node that has acknowledged one has it in its own last snapshot, which is compared before
 // the rise. Call it before the first Step.
-func (a *Applier) LeftInFlight(last wire.Slot) {
-	if a.typed != nil {
-		a.typed.drops.leftInFlight = last
+func (t *Typed) LeftInFlight(last wire.Slot) {
+	if t.sm != nil {
+		t.drops.leftInFlight = last
 	}
 }
 
@@ -55,22 +55,22 @@ type drop struct {
 const pendingMark = "pending 1\n"
 
 // noteDrop publishes the result of upkeep.Typed.Dropped.
-func (a *Applier) noteDrop(search bool) {
-	if a.typed == nil {
+func (t *Typed) noteDrop(search bool) {
+	if t.sm == nil {
 		return
 	}
-	first := &a.typed.drops.first
-	if d := a.typed.Dropped(search); d.Field == "" {
+	first := &t.drops.first
+	if d := t.sm.Dropped(search); d.Field == "" {
 		first.Store(nil)
 	} else if first.Load() == nil {
-		first.Store(&drop{d, a.applied})
+		first.Store(&drop{d, t.a.applied})
 	}
 }
 
 // Dropped describes the first value that the replica has dropped, if any.
-func (a *Applier) Dropped() upkeep.Drop {
-	if a.typed != nil {
-		if d := a.typed.drops.first.Load(); d != nil {
+func (t *Typed) Dropped() upkeep.Drop {
+	if t.sm != nil {
+		if d := t.drops.first.Load(); d != nil {
 			return d.Drop
 		}
 	}
@@ -78,38 +78,38 @@ func (a *Applier) Dropped() upkeep.Drop {
 }
 
 // Matched notes that a peer had the same state at a slot. Calls must not overlap.
-func (a *Applier) Matched(slot wire.Slot) {
-	if a.typed == nil {
+func (t *Typed) Matched(slot wire.Slot) {
+	if t.sm == nil {
 		return
 	}
 	// Exempt replicas send their hashes although nothing has confirmed them.
-	if d := &a.typed.drops; !d.exempt.Load() && uint64(slot) >= d.strictFrom.Load() {
+	if d := &t.drops; !d.exempt.Load() && uint64(slot) >= d.strictFrom.Load() {
 		d.matched.Store(max(d.matched.Load(), uint64(slot)))
 	}
 }
 
 // Unconfirmed reports whether the state must match a peer's before it can be trusted.
-func (a *Applier) Unconfirmed() bool {
-	if a.typed == nil {
+func (t *Typed) Unconfirmed() bool {
+	if t.sm == nil {
 		return false
 	}
-	d := &a.typed.drops
+	d := &t.drops
 	first := d.first.Load()
 	excused := d.exempt.Load() || d.leftover.Load()
 	if first == nil || !first.Migrates || excused {
 		return false
 	}
-	rising := a.c.Stored().Version > a.Version() // so no old build could start
+	rising := t.a.c.Stored().Version > t.a.Version() // so no old build could start
 	return d.matched.Load() < uint64(first.slot) && !rising
 }
 
 // SnapshotsHeld returns the Objection, or an error if the state is Unconfirmed.
-func (a *Applier) SnapshotsHeld() error {
-	if err := a.Objection(); err != nil || !a.Unconfirmed() {
+func (t *Typed) SnapshotsHeld() error {
+	if err := t.Objection(); err != nil || !t.Unconfirmed() {
 		return err
 	}
 	return fmt.Errorf("engine: this build puts data from logged commands in the new field %s before its version is in force, "+
 		"so the migration would not find it, and no node with the previous build has confirmed that nothing is lost. The "+
 		"data is intact: start the previous build, let it take a snapshot (Group.Snapshot) while no writes arrive, and deploy "+
-		"again. Or leave new fields zero until env.Version has risen", a.Dropped().Field)
+		"again. Or leave new fields zero until env.Version has risen", t.Dropped().Field)
 }

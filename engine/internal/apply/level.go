@@ -36,12 +36,12 @@ func (s Stamp) Append(dst []byte) []byte {
 // NextStamp returns the stamp of the next batch.
 func (a *Applier) NextStamp() Stamp {
 	s := Stamp{Levels: a.missingLevels()}
-	if !a.LacksSchema() {
+	if !a.Typed.LacksSchema() {
 		return s
 	}
 	if version := a.Version(); s.Version <= version && version < a.c.Version {
 		s.early = a.c.Upgrade.HoldsCommands()
-		if a.hasSchema() && a.c.Upgrade.RunsWithoutOldBuild(a.typed.drops.exempt.Load()) && !a.Unconfirmed() {
+		if a.Typed.hasSchema() && a.c.Upgrade.RunsWithoutOldBuild(a.Typed.drops.exempt.Load()) && !a.Typed.Unconfirmed() {
 			s.Levels = level.Levels{Level: feature.Schemas, Version: version}
 			s.marked = true
 		}
@@ -50,11 +50,11 @@ func (a *Applier) NextStamp() Stamp {
 		return s
 	}
 	switch {
-	case s.Version > a.Version() && a.trialFailed():
+	case s.Version > a.Version() && a.Typed.trialFailed():
 		s.Version = a.Version()
 	case s.Version == a.c.Version && s.Level >= feature.Schemas && a.c.Upgrade.MayRecordSchema():
-		s.Schema = a.typed.schema
-	case a.hasSchema(), s.Level >= feature.Schemas && a.Version() >= a.c.VersionMin:
+		s.Schema = a.Typed.schema
+	case a.Typed.hasSchema(), s.Level >= feature.Schemas && a.Version() >= a.c.VersionMin:
 		// This build cannot describe a version below its own.
 		s.Version = a.Version()
 	}
@@ -70,7 +70,7 @@ func (a *Applier) missingLevels() level.Levels {
 	if !a.shared.hashing.Load() { // a block of that level starts the hash of the results
 		have.Level = min(have.Level, feature.ResultHash-1)
 	}
-	if a.typed != nil && !a.hasSchema() {
+	if a.Typed.sm != nil && !a.Typed.hasSchema() {
 		have.Level = min(have.Level, feature.Schemas-1)
 	}
 	if have == (level.Levels{Level: feature.Highest, Version: a.c.Version}) {
@@ -104,7 +104,7 @@ func (a *Applier) reach(l level.Levels, schema []byte) error {
 		return err
 	}
 	if l.Version <= from {
-		return a.recordSchema(l.Version, schema)
+		return a.Typed.recordSchema(l.Version, schema)
 	}
 	if err := CheckRetired(l.Version, a.sessions.Commands, a.c.VersionMin); err != nil {
 		return err
@@ -125,7 +125,7 @@ func (a *Applier) reach(l level.Levels, schema []byte) error {
 
 func (a *Applier) migrate(to int, schema []byte) error {
 	if len(schema) > 0 {
-		return a.recordSchema(to, schema)
+		return a.Typed.recordSchema(to, schema)
 	}
 	m, ok := a.sm.(api.Migrator)
 	if !ok {
@@ -133,7 +133,7 @@ func (a *Applier) migrate(to int, schema []byte) error {
 	}
 	a.enter(callMigrate)
 	defer a.enter(callNone)
-	defer a.stateReplaced()
+	defer a.Typed.stateReplaced()
 	a.setTime()
 	return m.MigrateVersion(a.Version(), to)
 }
@@ -174,8 +174,8 @@ func (a *Applier) hashResults() {
 }
 
 func (a *Applier) resultChecksum() uint32 {
-	if a.hasSchema() {
-		return a.typed.ResultChecksum()
+	if a.Typed.hasSchema() {
+		return a.Typed.sm.ResultChecksum()
 	}
 	return a.replies.Checksum()
 }

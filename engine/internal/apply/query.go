@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/api"
@@ -12,90 +11,142 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
+// Reader answers the queries of an applier, between its slots.
+type Reader struct {
+	a *Applier
+
+	waiting []*request.ReadBatch // reads whose slot is not applied yet
+	answer  []byte               // reusable buffer for a single answer
+	answers []byte               // reusable buffer for the answers to a block of queries
+	coming  [readChunk][]byte
+	out     wire.Answer // the answer being built
+
+	concurrent  api.ConcurrentQuerier // nil if the state machine is not one
+	concurrency int                   // positive if the last read stopped at a query that must run in the background
+	queued      []*backgroundQuery    // bounded by Limits.ClientBytes, like all pending queries
+	running     []*backgroundQuery    // started and not yet delivered
+}
+
+// confirmed answers queries whose read index is known, or keeps them until it is applied.
+func (r *Reader) confirmed(b *request.ReadBatch) {
+	if b.Slot > r.a.applied {
+		r.waiting = append(r.waiting, b)
+		return
+	}
+	r.answerReads(b)
+}
+
+// leased does the same for a query under a lease.
+func (r *Reader) leased(q *request.Query) {
+	if q.Growing() {
+		// More queries may have been added to this block while it was queued. They must see every slot chosen
+		// before they arrived, so reload the slot to wait for.
+		q.Seal()
+		q.From = max(q.From, r.a.host.LeaseFrom())
+	}
+	if q.From > r.a.applied {
+		b := request.GetReadBatch()
+		b.Queries, b.Slot, b.ByLease = append(b.Queries, q), q.From, true
+		r.waiting = append(r.waiting, b)
+		return
+	}
+	r.byLease(q)
+}
+
+// release ends all queries once the applier has stopped.
+func (r *Reader) release() {
+	for r.awaitQueries(); len(r.running) > 0; {
+		r.deliver(r.running[0]) // which also fails the queued queries
+	}
+	for _, b := range r.waiting {
+		b.Fail(r.a.requests, wire.StatusClosed)
+	}
+}
+
 // answerWaiting answers the waiting queries whose slot has now been applied.
-func (a *Applier) answerWaiting() {
-	kept := a.waiting[:0]
-	for _, b := range a.waiting {
-		if b.Slot > a.applied {
+func (r *Reader) answerWaiting() {
+	kept := r.waiting[:0]
+	for _, b := range r.waiting {
+		if b.Slot > r.a.applied {
 			kept = append(kept, b)
 			continue
 		}
-		a.answerReads(b)
+		r.answerReads(b)
 	}
-	clear(a.waiting[len(kept):])
-	a.waiting = kept
+	clear(r.waiting[len(kept):])
+	r.waiting = kept
 }
 
-func (a *Applier) answerReads(b *request.ReadBatch) {
+func (r *Reader) answerReads(b *request.ReadBatch) {
 	for _, q := range b.Queries {
 		switch {
 		case b.ByLease:
-			a.byLease(q)
-		case a.store == nil || !q.Barrier() || q.Abandoned() || a.commitUpTo(b.Slot):
-			a.answerQuery(q, b.Epoch)
-		case a.dead:
-			q.Fail(a.requests, wire.StatusClosed)
+			r.byLease(q)
+		case r.a.store == nil || !q.Barrier() || q.Abandoned() || r.a.store.commitUpTo(b.Slot):
+			r.answerQuery(q, b.Epoch)
+		case r.a.dead:
+			q.Fail(r.a.requests, wire.StatusClosed)
 		default:
-			q.Fail(a.requests, wire.StatusBusy)
+			q.Fail(r.a.requests, wire.StatusBusy)
 		}
 	}
 	request.PutReadBatch(b)
 }
 
-func (a *Applier) answerQuery(q *request.Query, epoch wire.Ballot) {
-	if a.expire(q) {
+func (r *Reader) answerQuery(q *request.Query, epoch wire.Ballot) {
+	if r.expire(q) {
 		return
 	}
-	a.read(q)
-	a.finish(q, epoch)
+	r.read(q)
+	r.finish(q, epoch)
 }
 
-// finish completes a query with the answer in a.out, or queues it for the background. The caller must have called a.read
+// finish completes a query with the answer in r.out, or queues it for the background. The caller must have called r.a.read
 // first.
-func (a *Applier) finish(q *request.Query, epoch wire.Ballot) {
-	if a.concurrency > 0 && q.Covered == 0 {
-		if len(a.queued) < detachedMax {
-			q = q.DetachFirst(&wire.Answer{Slot: a.applied, Epoch: epoch})
+func (r *Reader) finish(q *request.Query, epoch wire.Ballot) {
+	if r.concurrency > 0 && q.Covered == 0 {
+		if len(r.queued) < detachedMax {
+			q = q.DetachFirst(&wire.Answer{Slot: r.a.applied, Epoch: epoch})
 		}
-		a.queued = append(a.queued, &backgroundQuery{q: q, epoch: epoch, limit: a.concurrency})
-		a.startQueries()
+		r.queued = append(r.queued, &backgroundQuery{q: q, epoch: epoch, limit: r.concurrency})
+		r.startQueries()
 		return
 	}
-	a.countAnswered(q)
-	a.out.Epoch = epoch
-	q.Finish(a.requests, &a.out)
-	a.out.Body = nil
+	r.countAnswered(q)
+	r.out.Epoch = epoch
+	q.Finish(r.a.requests, &r.out)
+	r.out.Body = nil
 }
 
 // obsolete reports whether the deadline of q has passed or its callers have gone.
-func (a *Applier) obsolete(q *request.Query) bool {
-	return q.Abandoned() || q.Until != 0 && q.Expired(a.host.Now())
+func (r *Reader) obsolete(q *request.Query) bool {
+	return q.Abandoned() || q.Until != 0 && q.Expired(r.a.host.Now())
 }
 
 // expire fails q if it is obsolete, and reports whether it did so.
-func (a *Applier) expire(q *request.Query) bool {
-	if !a.obsolete(q) {
+func (r *Reader) expire(q *request.Query) bool {
+	if !r.obsolete(q) {
 		return false
 	}
-	a.requests.Count.Expired.Inc()
-	q.Fail(a.requests, wire.StatusExpired)
+	r.a.requests.Count.Expired.Inc()
+	q.Fail(r.a.requests, wire.StatusExpired)
 	return true
 }
 
-// read queries the state machine and stores the answer in a.out. The answer's body is valid until the next call.
+// read queries the state machine and stores the answer in r.out. The answer's body is valid until the next call.
 // The query must be sealed.
-func (a *Applier) read(q *request.Query) {
-	a.out, a.concurrency = wire.Answer{Slot: a.applied}, 0
+func (r *Reader) read(q *request.Query) {
+	r.out, r.concurrency = wire.Answer{Slot: r.a.applied}, 0
 	if q.Barrier() {
 		q.Covered = q.Count
 		return
 	}
 	if q.Count > 0 {
-		a.readAll(q)
+		r.readAll(q)
 		return
 	}
-	body, err := a.query(q.Req)
-	a.out.Status, a.out.Body = outcomeOf(body, err)
+	body, err := r.query(q.Req)
+	r.out.Status, r.out.Body = outcomeOf(body, err)
 }
 
 // outcomeOf converts the state machine's answer to the status and body sent to the client.
@@ -123,15 +174,15 @@ const (
 // readAll answers a block of queries, all from the same state. If that takes too long or the answers grow too large, it
 // answers only a prefix of the block (at least one query), and the client resends the rest. It also stops before a query
 // that must run in the background, even the first, unless the block skips those.
-func (a *Applier) readAll(q *request.Query) {
-	a.answers = a.answers[:0]
+func (r *Reader) readAll(q *request.Query) {
+	r.answers = r.answers[:0]
 	q.Covered = 0
 	q.Skipped = 0
 	q.ResetCauses()
 	reqs, begun := wire.Questions(q.Req, q.Count), int64(0)
-	for q.Covered < q.Count && len(a.answers) < wire.AnswersBytes && a.concurrency <= 0 {
+	for q.Covered < q.Count && len(r.answers) < wire.AnswersBytes && r.concurrency <= 0 {
 		if q.Covered > 0 {
-			now := a.host.Now()
+			now := r.a.host.Now()
 			if begun == 0 {
 				begun = now
 			}
@@ -141,33 +192,33 @@ func (a *Applier) readAll(q *request.Query) {
 		}
 		n := 0
 		for ok := true; n < readChunk; n++ {
-			if a.coming[n], ok = reqs.Next(); !ok {
+			if r.coming[n], ok = reqs.Next(); !ok {
 				break
 			}
 		}
 		begin := q.Covered
-		foreseer, _ := a.sm.(api.Foreseer)
-		for q.Covered < begin+n && len(a.answers) < wire.AnswersBytes && a.concurrency <= 0 {
-			a.readSome(q, a.coming[q.Covered-begin:n], foreseer)
+		foreseer, _ := r.a.sm.(api.Foreseer)
+		for q.Covered < begin+n && len(r.answers) < wire.AnswersBytes && r.concurrency <= 0 {
+			r.readSome(q, r.coming[q.Covered-begin:n], foreseer)
 			foreseer = nil
 		}
 	}
-	clear(a.coming[:]) // don't keep pointers into q's buffer
-	a.out.Body = a.answers
-	if cap(a.answers) > 2*wire.AnswersBytes { // don't keep an oversized buffer forever
-		a.answers = nil
+	clear(r.coming[:]) // don't keep pointers into q's buffer
+	r.out.Body = r.answers
+	if cap(r.answers) > 2*wire.AnswersBytes { // don't keep an oversized buffer forever
+		r.answers = nil
 	}
 }
 
 var errMalformedQuery = errors.New("engine: malformed query")
 
 // readSome answers reqs in order. It stops early if the state machine panics or the answer buffer is full.
-func (a *Applier) readSome(q *request.Query, reqs [][]byte, foreseer api.Foreseer) {
-	a.enter(callQuery)
+func (r *Reader) readSome(q *request.Query, reqs [][]byte, foreseer api.Foreseer) {
+	r.a.enter(callQuery)
 	defer func() {
-		a.enter(callNone)
-		if err := a.survive(recover()); err != nil && foreseer == nil { // a panic in Foresee may be due to any query
-			a.appendAnswer(q, nil, err)
+		r.a.enter(callNone)
+		if err := r.survive(recover()); err != nil && foreseer == nil { // a panic in Foresee may be due to any query
+			r.appendAnswer(q, nil, err)
 		}
 	}()
 	if foreseer != nil {
@@ -177,132 +228,114 @@ func (a *Applier) readSome(q *request.Query, reqs [][]byte, foreseer api.Foresee
 	for _, req := range reqs {
 		switch {
 		case req == nil:
-			a.appendAnswer(q, nil, errMalformedQuery)
+			r.appendAnswer(q, nil, errMalformedQuery)
 		case q.Gone(q.Covered):
-			a.answers = wire.AppendAnswered(a.answers, wire.StatusExpired, nil)
+			r.answers = wire.AppendAnswered(r.answers, wire.StatusExpired, nil)
 			q.Covered++
-		case a.slow(req):
+		case r.slow(req):
 			if !q.SkipSlow {
 				return
 			}
-			a.concurrency = 0
-			a.answers = wire.AppendAnswered(a.answers, wire.StatusBusy, nil)
+			r.concurrency = 0
+			r.answers = wire.AppendAnswered(r.answers, wire.StatusBusy, nil)
 			q.Covered++
 			q.Skipped++
 		default:
-			body, err := a.sm.Query(a.answer[:0], req)
+			body, err := r.a.sm.Query(r.answer[:0], req)
 			if err == nil && len(body) <= wire.QueryBytesMax { // appendAnswer, inlined for the common case
-				a.answers = wire.AppendAnswered(a.answers, wire.StatusOK, body)
+				r.answers = wire.AppendAnswered(r.answers, wire.StatusOK, body)
 				q.Covered++
 			} else {
-				a.appendAnswer(q, body, err)
+				r.appendAnswer(q, body, err)
 			}
-			a.growAnswer(body)
+			r.growAnswer(body)
 		}
-		if len(a.answers) >= wire.AnswersBytes {
+		if len(r.answers) >= wire.AnswersBytes {
 			return
 		}
 	}
 }
 
 // appendAnswer appends body, or err if it is not nil, as the answer to the first unanswered query in q.
-func (a *Applier) appendAnswer(q *request.Query, body []byte, err error) {
+func (r *Reader) appendAnswer(q *request.Query, body []byte, err error) {
 	status, text := outcomeOf(body, err)
 	if err != nil {
 		q.AddCause(err)
-		a.checkQuery(err)
+		r.checkQuery(err)
 	}
-	a.answers = wire.AppendAnswered(a.answers, status, text)
+	r.answers = wire.AppendAnswered(r.answers, status, text)
 	q.Covered++
 }
 
 // growAnswer enlarges the buffer for the next query if body has outgrown it. It must not adopt body, which may be a
 // part of the state: the next answer would overwrite it.
-func (a *Applier) growAnswer(body []byte) {
-	if cap(body) > cap(a.answer) && cap(body) <= 2*wire.QueryBytesMax { // don't keep an oversized buffer forever
-		a.answer = make([]byte, 0, cap(body))
+func (r *Reader) growAnswer(body []byte) {
+	if cap(body) > cap(r.answer) && cap(body) <= 2*wire.QueryBytesMax { // don't keep an oversized buffer forever
+		r.answer = make([]byte, 0, cap(body))
 	}
 }
 
-// panicLogPause is the minimum interval between logged panics. Without it, a client could flood the log with bad
-// queries.
-const panicLogPause = int64(time.Second)
-
 // query calls the state machine's Query method. A panic fails only this query, because queries don't modify the state
 // and so cannot corrupt it. If the node crashed instead, the client's retries would take down every node in turn.
-func (a *Applier) query(req []byte) (body []byte, err error) {
-	if req, ok := a.forObserver(req); ok {
-		return a.c.Observer.Query(a.answer[:0], req)
+func (r *Reader) query(req []byte) (body []byte, err error) {
+	if req, ok := r.a.forObserver(req); ok {
+		return r.a.c.Observer.Query(r.answer[:0], req)
 	}
-	a.enter(callQuery)
-	a.protect(&err, func() {
-		if !a.slow(req) {
-			body, err = a.sm.Query(a.answer[:0], req)
-			a.checkQuery(err)
+	r.a.enter(callQuery)
+	r.protect(&err, func() {
+		if !r.slow(req) {
+			body, err = r.a.sm.Query(r.answer[:0], req)
+			r.checkQuery(err)
 		}
 	})
-	a.enter(callNone)
-	a.growAnswer(body)
+	r.a.enter(callNone)
+	r.growAnswer(body)
 	return body, err
 }
 
 // protect calls fn, a part of a query, and sets *err if it panics. Any goroutine may call it.
-func (a *Applier) protect(err *error, fn func()) {
-	defer func() { *err = cmp.Or(a.survive(recover()), *err) }()
+func (r *Reader) protect(err *error, fn func()) {
+	defer func() { *err = cmp.Or(r.survive(recover()), *err) }()
 	fn()
 }
 
 // survive logs the recovered panic value v and converts it to a query error. It returns nil if v is nil.
-func (a *Applier) survive(v any) error {
+func (r *Reader) survive(v any) error {
 	if v == nil {
 		return nil
 	}
-	a.panicked("Query", v)
+	r.a.panicked("Query", v)
 	return fmt.Errorf("%w in Query: %v", api.ErrQueryPanic, v)
-}
-
-// stateHash returns the state machine's hash if it implements Hasher. As with queries, a panic is logged and does not
-// stop the node.
-func (a *Applier) stateHash() (hash uint64, ok bool) {
-	h, ok := a.sm.(api.Hasher)
-	if !ok {
-		return 0, false
-	}
-	a.enter(callHash)
-	defer func() {
-		a.enter(callNone)
-		if v := recover(); v != nil {
-			a.panicked("StateHash", v)
-			hash, ok = 0, false
-		}
-	}()
-	return h.StateHash(), true
-}
-
-// panicked logs a recovered panic, at most once per panicLogPause.
-func (a *Applier) panicked(method string, v any) {
-	now := a.host.Now()
-	if last := a.panicAt.Load(); last != 0 && now-last < panicLogPause {
-		return
-	}
-	a.panicAt.Store(now)
-	a.log.Error("the state machine panicked; the node keeps running", "method", method, "panic", fmt.Sprint(v),
-		"stack", string(debug.Stack()))
 }
 
 // byLease answers q from the local state if the leader's lease is still valid after the state has been read. Otherwise
 // it resubmits q as a read that a quorum must confirm. If q holds several queries, one lease check after the last of
 // them is enough.
-func (a *Applier) byLease(q *request.Query) {
-	if a.expire(q) {
+func (r *Reader) byLease(q *request.Query) {
+	if r.expire(q) {
 		return
 	}
-	a.read(q)
-	if !a.host.LeaseHolds(q.Ballot) {
-		a.Count.LeaseLapses.Inc()
-		a.host.Confirm(q)
+	r.read(q)
+	if !r.a.host.LeaseHolds(q.Ballot) {
+		r.a.Count.LeaseLapses.Inc()
+		r.a.host.Confirm(q)
 		return
 	}
-	a.Count.LeaseReads.Add(q.Served())
-	a.finish(q, q.Ballot)
+	r.a.Count.LeaseReads.Add(q.Served())
+	r.finish(q, q.Ballot)
+}
+
+// countAnswered counts the queries that q has just had answered, and their time in each stage.
+func (r *Reader) countAnswered(q *request.Query) {
+	n := q.Served()
+	r.a.Count.Queries.Add(n)
+	r.a.Count.ConfirmNanos.Add(n * uint64(q.Confirming))
+	r.a.Count.AnswerNanos.Add(n * uint64(max(r.a.watch.last-q.Since, 0)))
+}
+
+// checkQuery stops the node if err, the result of a query, says that the store has failed.
+func (r *Reader) checkQuery(err error) {
+	if r.a.store != nil && !r.a.dead && errors.Is(err, api.ErrStoreFailed) {
+		r.a.stopOn(err)
+	}
 }

@@ -16,11 +16,13 @@ type Upgrade interface {
 	RunsWithoutOldBuild(already bool) bool
 }
 
-// typedMachine is an applier's state for an upkeep.Typed. docs/internals/schemas.md explains the design.
-type typedMachine struct {
-	upkeep.Typed
-	schema []byte // this build's
-	hashes stateHashes
+// Typed is an applier's state for an upkeep.Typed: its schema, the check of its build, and its migrations.
+// docs/internals/schemas.md explains the design.
+type Typed struct {
+	a      *Applier
+	sm     upkeep.Typed // nil for any other state machine
+	schema []byte       // this build's
+	hashes *stateHashes // nil if sm is
 	build  buildCheck
 	drops  drops
 
@@ -47,117 +49,127 @@ const (
 var errNotTyped = errors.New("the data has the schema of a typed state machine, but this build has another kind: " +
 	"set Config.NewStateMachine to App.NewStateMachine, without a wrapper")
 
-func newTyped(sm any) *typedMachine {
-	if t, ok := sm.(upkeep.Typed); ok {
-		return &typedMachine{Typed: t, schema: t.Schema()}
-	}
-	return nil
-}
-
 // Schema returns this build's schema, or nil if the state machine has none.
-func (a *Applier) Schema() []byte {
-	if a.typed == nil {
+func (t *Typed) Schema() []byte {
+	if t.sm == nil {
 		return nil
 	}
-	return a.typed.schema
+	return t.schema
 }
 
 // hasSchema reports whether the state holds the schema of the version in force.
-func (a *Applier) hasSchema() bool { return a.typed != nil && a.typed.recorded.Load() }
+func (t *Typed) hasSchema() bool { return t.sm != nil && t.recorded.Load() }
 
 // LacksSchema reports whether this build's schema has yet to be recorded.
-func (a *Applier) LacksSchema() bool {
-	return a.typed != nil && (!a.hasSchema() || a.Version() < a.c.Version)
+func (t *Typed) LacksSchema() bool {
+	return t.sm != nil && (!t.hasSchema() || t.a.Version() < t.a.c.Version)
 }
 
 // recordSchema puts the schema of a version in force, unless the version has one.
-func (a *Applier) recordSchema(version int, schema []byte) error {
-	from := a.Version()
+func (t *Typed) recordSchema(version int, schema []byte) error {
+	from := t.a.Version()
 	switch {
 	case len(schema) == 0:
 		return nil
-	case a.typed == nil:
+	case t.sm == nil:
 		return errNotTyped
 	case string(schema) == pendingMark:
-		a.typed.drops.marked = a.run.slot
+		t.drops.marked = t.a.run.slot
 		return nil
-	case version < max(from, a.c.VersionMin), version == from && a.hasSchema():
+	case version < max(from, t.a.c.VersionMin), version == from && t.hasSchema():
 		return nil
 	}
-	a.enter(callMigrate)
-	a.setTime()
-	err := a.typed.RecordSchema(from, version, schema)
-	a.enter(callNone)
-	a.stateReplaced()
+	t.a.enter(callMigrate)
+	t.a.setTime()
+	err := t.sm.RecordSchema(from, version, schema)
+	t.a.enter(callNone)
+	t.stateReplaced()
 	// Take a snapshot, so that no later build replays a migration, or commands without a schema.
-	if err == nil && !initial(version, a.sessions.Commands) {
-		a.snapshots.VersionRose(a.run.slot)
+	if err == nil && !initial(version, t.a.sessions.Commands) {
+		t.a.snapshots.VersionRose(t.a.run.slot)
 	}
 	return err
 }
 
 // stateReplaced must follow each change of the state other than by a command.
-func (a *Applier) stateReplaced() {
-	if t := a.typed; t != nil {
-		t.recorded.Store(t.HasSchema())
+func (t *Typed) stateReplaced() {
+	if t.sm != nil {
+		t.recorded.Store(t.sm.HasSchema())
 		t.hashes.pending = nil
 		t.publish()
 	}
 }
 
-func (a *Applier) tryMigration(to int) error {
-	a.enter(callMigrate)
-	defer a.enter(callNone)
-	a.setTime()
-	return a.typed.TryMigration(a.Version(), to)
+func (t *Typed) tryMigration(to int) error {
+	t.a.enter(callMigrate)
+	defer t.a.enter(callNone)
+	t.a.setTime()
+	return t.sm.TryMigration(t.a.Version(), to)
 }
 
 // MustWait reports whether a batch with the stamp s must not be proposed yet, because a new build would execute it under
 // the old version. That happens if the version is about to rise, or in a replay after the node has closed.
-func (a *Applier) MustWait(s Stamp) bool { return s.early || a.Closing() }
+func (t *Typed) MustWait(s Stamp) bool { return s.early || t.Closing() }
 
 // NeedsTrial reports whether a batch with the stamp s must wait for Tried.
-func (a *Applier) NeedsTrial(s Stamp) bool { return a.typed != nil && s.Version > a.Version() }
+func (t *Typed) NeedsTrial(s Stamp) bool { return t.sm != nil && s.Version > t.a.Version() }
 
 // Tried reports whether a copy of the state has been migrated to the version. With exact, no command may have run since.
 // If not, it starts a trial, after which the host's Progressed is called. A failed trial makes NextStamp
 // keep the old version.
-func (a *Applier) Tried(version int, exact bool) bool {
-	t := a.typed
+func (t *Typed) Tried(version int, exact bool) bool {
 	if last := t.trial.Load(); last != nil && !last.failed {
-		outdated := exact && last.commands != a.shared.commands.Load()
+		outdated := exact && last.commands != t.a.shared.commands.Load()
 		if last.version == version && !outdated {
 			return true
 		}
 	}
 	if !t.trying.Swap(true) {
-		a.put(item{kind: itemCall, call: func() { a.runTrial(version) }})
+		t.a.put(item{kind: itemCall, call: func() { t.runTrial(version) }})
 	}
 	return false
 }
 
-func (a *Applier) runTrial(version int) {
-	defer a.host.Progressed()
-	defer a.typed.trying.Store(false)
-	if version <= a.Version() || a.trialFailed() {
+func (t *Typed) runTrial(version int) {
+	defer t.a.host.Progressed()
+	defer t.trying.Store(false)
+	if version <= t.a.Version() || t.trialFailed() {
 		return
 	}
-	a.turn.Store(0) // a slow trial is no reason to step down, because the next leader would have to repeat it
-	began := a.host.Now()
-	result := &trial{commands: a.sessions.Commands, version: version}
-	if err := a.tryMigration(version); err != nil {
-		now := a.host.Now()
+	t.a.turn.Store(0) // a slow trial is no reason to step down, because the next leader would have to repeat it
+	began := t.a.host.Now()
+	result := &trial{commands: t.a.sessions.Commands, version: version}
+	if err := t.tryMigration(version); err != nil {
+		now := t.a.host.Now()
 		result.failed = true
 		result.retryAt = now + max(int64(trialPause), trialPauseFactor*(now-began))
-		a.log.Error("the migration fails on a copy of the state, so the old version stays in force: correct the data with "+
+		t.a.log.Error("the migration fails on a copy of the state, so the old version stays in force: correct the data with "+
 			"a command, or deploy a corrected migration with a higher Config.StateMachineVersion",
-			"version", a.Version(), "next_version", version, "err", err)
+			"version", t.a.Version(), "next_version", version, "err", err)
 	}
-	a.typed.trial.Store(result)
+	t.trial.Store(result)
 }
 
 // trialFailed reports whether it is too early to repeat a failed trial.
-func (a *Applier) trialFailed() bool {
-	last := a.typed.trial.Load()
-	return last != nil && last.failed && a.host.Now() < last.retryAt
+func (t *Typed) trialFailed() bool {
+	last := t.trial.Load()
+	return last != nil && last.failed && t.a.host.Now() < last.retryAt
+}
+
+// samplesState reports whether the samples for the peers are hashes of a typed state. Commands wait for the hash of a large
+// state only after SampleStatesFor.
+func (t *Typed) samplesState() bool {
+	if !t.hasSchema() {
+		return false
+	}
+	until := t.hashes.wantedUntil.Load()
+	wanted := until != 0 && t.a.host.Now() < until
+	return wanted || !t.sm.Outgrown() || t.sm.Clones()
+}
+
+// SampleStatesFor makes the replica hash its typed state for a while, however large it is.
+func (t *Typed) SampleStatesFor(d time.Duration) {
+	if t.sm != nil {
+		t.hashes.wantedUntil.Store(t.a.host.Now() + int64(d))
+	}
 }

@@ -23,18 +23,10 @@ type shared struct {
 	version       atomic.Int32  // see Version
 	hashing       atomic.Bool   // the running hash of the results has started
 	uuidConfirmed atomic.Bool
-	wantApplied   atomic.Bool  // set by ReportProgress
-	snapAsked     atomic.Bool  // an itemSnapshot is in the mailbox; set by the caller that queues it
-	dropQueued    atomic.Bool  // set by DropQueued
-	scrubAsked    atomic.Bool  // an itemScrub is in the mailbox
-	storeLost     atomic.Error // see StoreLost
+	wantApplied   atomic.Bool // set by ReportProgress
+	snapAsked     atomic.Bool // an itemSnapshot is in the mailbox; set by the caller that queues it
+	dropQueued    atomic.Bool // set by DropQueued
 
-	lostAt aligned.Uint64    // the applied slot when storeLost was set
-	size   [4]aligned.Uint64 // see StateSize
-
-	ceiling       aligned.Uint64 // see Ceiling
-	receiptLists  aligned.Uint64 // see ReceiptLists
-	receiptMemory aligned.Uint64 // see ReceiptMemory
 }
 
 // Applied returns the last applied slot.

@@ -50,8 +50,8 @@ func (a *Applier) Restore(f *snapshot.File) <-chan error {
 func (a *Applier) Load(f *snapshot.File) (paxos.Memberships, error) {
 	err := a.restore(f)
 	a.shared.installed.Store(0)
-	if a.typed != nil {
-		a.typed.drops.exempt.Store(a.BackupSlot() != 0)
+	if a.Typed.sm != nil {
+		a.Typed.drops.exempt.Store(a.BackupSlot() != 0)
 	}
 	return a.members, err
 }
@@ -67,7 +67,7 @@ func (a *Applier) BackupSlot() wire.Slot {
 
 // snapshot captures a point-in-time view of the state and writes it in the background while the applier continues.
 func (a *Applier) snapshot() {
-	if a.defersSnapshot() {
+	if a.Typed.defersSnapshot() {
 		return
 	}
 	if a.c.Snapshotting.Inc() > SnapshotsAtOnce {
@@ -94,7 +94,7 @@ func (a *Applier) freeze(view api.Snapshot) *frozen {
 }
 
 func (a *Applier) view() (api.Snapshot, error) {
-	if err := a.SnapshotsHeld(); err != nil {
+	if err := a.Typed.SnapshotsHeld(); err != nil {
 		return nil, err
 	}
 	a.enter(callSnapshot)
@@ -158,7 +158,7 @@ func (a *Applier) restore(f *snapshot.File) error {
 		a.enter(callRestore)
 		defer a.enter(callNone)
 		if a.store != nil {
-			return a.restoreStore(f.Meta.Slot, src)
+			return a.store.restore(f.Meta.Slot, src)
 		}
 		if a.kept != nil {
 			src = upkeep.FinalSource{Reader: src}
@@ -166,7 +166,7 @@ func (a *Applier) restore(f *snapshot.File) error {
 		return a.sm.Restore(src)
 	})
 	if err == nil && a.store != nil {
-		err = a.commit(true)
+		err = a.store.commit(true)
 	}
 	if err != nil {
 		return err
@@ -177,7 +177,7 @@ func (a *Applier) restore(f *snapshot.File) error {
 	a.shared.installed.Store(uint64(a.applied))
 	a.published()
 	a.host.Progressed()
-	a.answerWaiting()
+	a.Reader.answerWaiting()
 	return nil
 }
 
@@ -219,7 +219,7 @@ func (a *Applier) decode(f *snapshot.File, state func(io.Reader) error) error {
 	if err != nil && err != io.EOF {
 		return fmt.Errorf("%s: %w", f.Path, err)
 	}
-	if a.typed == nil && string(head) == upkeep.SchemaSnapshot {
+	if a.Typed.sm == nil && string(head) == upkeep.SchemaSnapshot {
 		return fmt.Errorf("engine: %s: %w", f.Path, errNotTyped)
 	}
 	if err := state(src); err != nil {
@@ -234,7 +234,7 @@ func (a *Applier) decode(f *snapshot.File, state func(io.Reader) error) error {
 		a.snapshots.VersionFrom(f.Meta.Slot) // the file does not say when the version rose
 	}
 	a.shared.version.Store(int32(version))
-	a.stateReplaced()
+	a.Typed.stateReplaced()
 	a.Skips.load(f.Meta)
 	members = a.host.OwnMembers(members)
 	a.applied, a.ballot, a.checksum, a.members = f.Meta.Slot, f.Meta.Ballot, f.Meta.Checksum, members

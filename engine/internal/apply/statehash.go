@@ -3,7 +3,6 @@ package apply
 import (
 	"math/bits"
 	"sync"
-	"time"
 
 	"go.uber.org/atomic"
 
@@ -33,6 +32,8 @@ const (
 
 // stateHashes holds the hashes of an upkeep.Typed.
 type stateHashes struct {
+	a *Applier
+
 	pending  func() (upkeep.StateHash, error) // returns the hash after the number of commands below; it may be nil
 	commands uint64                           // see session.Table.Commands
 	next     int64                            // the replicated time of the next sample; 0 before the first request
@@ -57,31 +58,12 @@ func (h *stateHashes) shortestPeriod() int64 {
 // schedule makes the next sample due at the next multiple of period.
 func (h *stateHashes) schedule(now, period int64) { h.next = now - now%period + period }
 
-// samplesState reports whether the samples for the peers are hashes of a typed state. Commands wait for the hash of a large
-// state only after SampleStatesFor.
-func (a *Applier) samplesState() bool {
-	if !a.hasSchema() {
-		return false
-	}
-	until := a.typed.hashes.wantedUntil.Load()
-	wanted := until != 0 && a.host.Now() < until
-	return wanted || !a.typed.Outgrown() || a.typed.Clones()
-}
-
-// SampleStatesFor makes the replica hash its typed state for a while, however large it is.
-func (a *Applier) SampleStatesFor(d time.Duration) {
-	if a.typed != nil {
-		a.typed.hashes.wantedUntil.Store(a.host.Now() + int64(d))
-	}
-}
-
 // inTurn runs fn after the functions of earlier calls. It does so in the background if the state can be cloned.
-func (a *Applier) inTurn(fn func()) {
-	if !a.typed.Clones() {
+func (h *stateHashes) inTurn(fn func()) {
+	if !h.a.Typed.sm.Clones() {
 		fn()
 		return
 	}
-	h := &a.typed.hashes
 	previous := h.tail
 	done := make(chan struct{})
 	h.tail = done
@@ -92,26 +74,25 @@ func (a *Applier) inTurn(fn func()) {
 		}
 		fn()
 	}
-	if !a.c.Go(run) {
+	if !h.a.c.Go(run) {
 		run()
 	}
 }
 
 // hashed reports whether the present state has been hashed, or is being hashed.
-func (a *Applier) hashed() bool {
-	return a.typed.hashes.pending != nil && a.typed.hashes.commands == a.sessions.Commands
+func (h *stateHashes) hashed() bool {
+	return h.pending != nil && h.commands == h.a.sessions.Commands
 }
 
 // hashState passes the hash of the typed state to fn, in turn. The next snapshot reports an error too.
-func (a *Applier) hashState(fn func(upkeep.StateHash, error)) {
-	h := &a.typed.hashes
-	if !a.hashed() {
-		h.pending = a.startHash()
-		h.commands = a.sessions.Commands
+func (h *stateHashes) hashState(fn func(upkeep.StateHash, error)) {
+	if !h.hashed() {
+		h.pending = h.startHash()
+		h.commands = h.a.sessions.Commands
 	}
 	pending := h.pending
-	results := a.sessions.Results
-	a.inTurn(func() {
+	results := h.a.sessions.Results
+	h.inTurn(func() {
 		hash, err := pending()
 		if hash.Partial { // only the results can show a difference in the rest
 			hash.Sum ^= results
@@ -121,45 +102,43 @@ func (a *Applier) hashState(fn func(upkeep.StateHash, error)) {
 }
 
 // startHash does the part of a hash for which commands must wait, and returns the rest.
-func (a *Applier) startHash() func() (upkeep.StateHash, error) {
-	h := &a.typed.hashes
-	began := a.host.Now()
-	a.enter(callHash)
-	finish, failure := a.typed.HashLater()
-	a.enter(callNone)
-	pause := a.host.Now() - began
+func (h *stateHashes) startHash() func() (upkeep.StateHash, error) {
+	began := h.a.host.Now()
+	h.a.enter(callHash)
+	finish, failure := h.a.Typed.sm.HashLater()
+	h.a.enter(callNone)
+	pause := h.a.host.Now() - began
 	h.clones.Inc()
 	return sync.OnceValues(func() (hash upkeep.StateHash, err error) {
 		defer h.clones.Dec()
-		resumed := a.host.Now()
-		if a.box.Closed() {
+		resumed := h.a.host.Now()
+		if h.a.box.Closed() {
 			return hash, api.ErrClosed
 		}
 		if err = failure; err == nil {
 			hash, err = finish()
 		}
 		h.bytes.Store(int64(hash.Bytes))
-		h.ended.Store(a.host.Now())
-		h.cost.Store(pause + a.host.Now() - resumed)
+		h.ended.Store(h.a.host.Now())
+		h.cost.Store(pause + h.a.host.Now() - resumed)
 		if hash.Unsaved {
-			a.put(item{kind: itemCall, call: func() { a.snapshots.VersionRose(a.applied) }})
-			a.put(item{kind: itemSnapshot})
+			h.a.put(item{kind: itemCall, call: func() { h.a.snapshots.VersionRose(h.a.applied) }})
+			h.a.put(item{kind: itemSnapshot})
 		}
 		return hash, err
 	})
 }
 
 // sampleState records the hash of the typed state, unless the last hash ended less than factor*cost ago.
-func (a *Applier) sampleState(factor int64) {
-	h := &a.typed.hashes
+func (h *stateHashes) sampleState(factor int64) {
 	cost := h.cost.Load()
-	soon := cost > 0 && a.host.Now()-h.ended.Load() < factor*cost
+	soon := cost > 0 && h.a.host.Now()-h.ended.Load() < factor*cost
 	busy := h.clones.Load() >= clonesMax
-	if (soon || busy) && !a.hashed() {
+	if (soon || busy) && !h.hashed() {
 		return
 	}
-	slot := a.applied
-	a.hashState(func(hash upkeep.StateHash, err error) {
+	slot := h.a.applied
+	h.hashState(func(hash upkeep.StateHash, err error) {
 		if err == nil {
 			h.samples.Add(health.Sample{Slot: slot, Hash: hash.Sum})
 		}
@@ -167,37 +146,35 @@ func (a *Applier) sampleState(factor int64) {
 }
 
 // sampleStateIfDue follows each slot.
-func (a *Applier) sampleStateIfDue() {
-	h := &a.typed.hashes
-	if h.next == 0 || a.sessions.Time < h.next {
+func (h *stateHashes) sampleStateIfDue() {
+	if h.next == 0 || h.a.sessions.Time < h.next {
 		return
 	}
-	if a.host.Now()-h.sampled.Load() >= replayFactor*h.cost.Load() { // a replica that catches up passes many periods at once
-		a.sampleState(0)
-		a.inTurn(func() { h.sampled.Store(a.host.Now()) })
+	if h.a.host.Now()-h.sampled.Load() >= replayFactor*h.cost.Load() { // a replica that catches up passes many periods at once
+		h.sampleState(0)
+		h.inTurn(func() { h.sampled.Store(h.a.host.Now()) })
 	}
 	shortest := h.shortestPeriod()
 	ended := h.next & -h.next // the longest period that ends at this time
 	period := min(ended, shortest*periodGrowthMax/periodGrowth) * periodGrowth
-	h.schedule(a.sessions.Time, max(period, shortest))
+	h.schedule(h.a.sessions.Time, max(period, shortest))
 }
 
 // stateSamples is Samples for a typed state. urgent says that an operator waits for a comparison.
-func (a *Applier) stateSamples(urgent bool, fn func([]health.Sample)) {
-	h := &a.typed.hashes
+func (h *stateHashes) stateSamples(urgent bool, fn func([]health.Sample)) {
 	switch {
-	case h.askedAt == a.applied: // the group is idle, so no period will end
-		a.sampleState(0)
+	case h.askedAt == h.a.applied: // the group is idle, so no period will end
+		h.sampleState(0)
 	case urgent:
-		a.sampleState(urgentFactor)
+		h.sampleState(urgentFactor)
 	default:
-		a.sampleState(routineFactor)
+		h.sampleState(routineFactor)
 	}
-	h.askedAt = a.applied
+	h.askedAt = h.a.applied
 	if urgent {
-		h.schedule(a.sessions.Time, h.shortestPeriod())
+		h.schedule(h.a.sessions.Time, h.shortestPeriod())
 	} else if h.next == 0 {
-		h.schedule(a.sessions.Time, h.shortestPeriod()*periodGrowthMax)
+		h.schedule(h.a.sessions.Time, h.shortestPeriod()*periodGrowthMax)
 	}
-	a.inTurn(func() { fn(h.samples.Recent()) })
+	h.inTurn(func() { fn(h.samples.Recent()) })
 }

@@ -63,7 +63,7 @@ func (s *Steps) StateHash() uint64 {
 func (s *Steps) ResultBytes() int { return cap(s.a.replies.Bytes) }
 
 // WaitingReads returns the number of read batches whose slot is not applied yet.
-func (s *Steps) WaitingReads() int { return len(s.a.waiting) }
+func (s *Steps) WaitingReads() int { return len(s.a.Reader.waiting) }
 
 // Close drops the unfinished items and releases the applier, which must have been closed.
 func (s *Steps) Close() {

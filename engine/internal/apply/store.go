@@ -15,6 +15,7 @@ import (
 
 // store is the applier's state for a DiskStateMachine that is open.
 type store struct {
+	a       *Applier
 	sm      api.DiskStateMachine
 	syncDir func() error // makes the names of the store's files durable
 
@@ -40,7 +41,7 @@ func (a *Applier) Machine() api.StateMachine { return a.sm }
 // UseStore tells the applier that its DiskStateMachine has been opened. CloseStore must then be called, even after an
 // error. Call UseStore before Load.
 func (a *Applier) UseStore(node wire.NodeID, syncDir func() error) error {
-	a.store = &store{sm: a.sm.(api.DiskStateMachine), syncDir: syncDir, finished: true}
+	a.store = &store{a: a, sm: a.sm.(api.DiskStateMachine), syncDir: syncDir, finished: true}
 	if err := syncDir(); err != nil {
 		return err
 	}
@@ -67,7 +68,7 @@ func (a *Applier) CloseStore(commit bool) (err error) {
 		return nil
 	}
 	if commit && !a.dead && a.snapshots.Closing() {
-		err = a.commit(true)
+		err = a.store.commit(true)
 	}
 	a.sessions.Release()
 	if cerr := a.store.sm.Close(); cerr != nil {
@@ -84,34 +85,33 @@ func (a *Applier) LoadCheckpoint(f *snapshot.File, mark string) (paxos.Membershi
 	a.published()
 	// Repeat the commit. The last process may have died before its fsync, which would leave it only in the page cache.
 	a.store.last, a.store.commands = commit{a.applied, mark}, a.sessions.Commands
-	if err := a.callCommit(); err != nil {
+	if err := a.store.callCommit(); err != nil {
 		return nil, err
 	}
-	return a.members, a.commit(true)
+	return a.members, a.store.commit(true)
 }
 
 // commit commits the applied slots. If wait is set, it returns only when they are durable. If the checkpoint cannot be
 // written, nothing is committed, and a retry is scheduled. Nor does a deleted store commit. An error is fatal.
-func (a *Applier) commit(wait bool) error {
-	st := a.store
-	if a.applied > st.last.slot && !st.deleted {
-		head := frozen{members: AppendMembers(nil, a.members, a.uuid, a.Version()), sessions: a.sessions.View(),
-			observed: a.observed()}
-		mark, ok := a.snapshots.Checkpoint(a.position(), head.encodeHead)
+func (st *store) commit(wait bool) error {
+	if st.a.applied > st.last.slot && !st.deleted {
+		head := frozen{members: AppendMembers(nil, st.a.members, st.a.uuid, st.a.Version()), sessions: st.a.sessions.View(),
+			observed: st.a.observed()}
+		mark, ok := st.a.snapshots.Checkpoint(st.a.position(), head.encodeHead)
 		if head.sessions.Release(); !ok {
 			return nil
 		}
-		st.previous, st.last, st.commands = st.last, commit{a.applied, mark.String()}, a.sessions.Commands
+		st.previous, st.last, st.commands = st.last, commit{st.a.applied, mark.String()}, st.a.sessions.Commands
 		st.rawBytes = 0
 		st.migrated = false
-		if err := a.callCommit(); err != nil {
+		if err := st.callCommit(); err != nil {
 			return err
 		}
 	}
 	if !wait || st.finished || st.deleted {
 		return nil
 	}
-	if err := a.callCommit(); err != nil || st.finished || st.deleted {
+	if err := st.callCommit(); err != nil || st.finished || st.deleted {
 		return err
 	}
 	return fmt.Errorf("engine: DiskStateMachine.Commit did not return the mark %q when it was called with it again",
@@ -120,94 +120,77 @@ func (a *Applier) commit(wait bool) error {
 
 // commitUpTo commits the commands up to the applied slot s, unless that has been done, and reports whether they are
 // durable. A barrier needs that, because its caller may read the store outside the open transaction.
-func (a *Applier) commitUpTo(s wire.Slot) bool {
-	st := a.store
+func (st *store) commitUpTo(s wire.Slot) bool {
 	durable := func() bool {
-		return a.snapshots.CommittedSlot() >= s || st.finished && st.commands == a.sessions.Commands && !st.migrated
+		return st.a.snapshots.CommittedSlot() >= s || st.finished && st.commands == st.a.sessions.Commands && !st.migrated
 	}
-	if !a.dead && !durable() && !a.snapshots.CheckpointFailed() {
-		a.stopOn(a.commit(true))
+	if !st.a.dead && !durable() && !st.a.snapshots.CheckpointFailed() {
+		st.a.stopOn(st.commit(true))
 	}
-	return !a.dead && durable()
+	return !st.a.dead && durable()
 }
 
-func (a *Applier) callCommit() error {
-	st := a.store
-	a.enter(callCommit)
+func (st *store) callCommit() error {
+	st.a.enter(callCommit)
 	durable, err := st.sm.Commit(st.last.mark)
-	a.enter(callNone)
+	st.a.enter(callNone)
 	if errors.Is(err, upkeep.ErrStoreDeleted) {
 		st.deleted, st.finished = true, false
-		a.loseStore(err)
+		st.a.Scrubber.loseStore(err)
 		return nil
 	} else if err != nil {
 		return fmt.Errorf("engine: DiskStateMachine.Commit of slot %d: %w", st.last.slot, err)
 	}
 	if st.finished = durable == st.last.mark; st.finished {
-		a.snapshots.Committed(st.last.slot, false)
+		st.a.snapshots.Committed(st.last.slot, false)
 	} else if durable == st.previous.mark && durable != "" {
-		a.snapshots.Committed(st.previous.slot, false)
+		st.a.snapshots.Committed(st.previous.slot, false)
 	}
 	if !st.finished {
-		a.snapshots.Uncommitted()
+		st.a.snapshots.Uncommitted()
 	}
 	return nil
 }
 
 // commitIfDue commits if enough has been applied since the last commit. retry permits repeating a failed checkpoint.
-func (a *Applier) commitIfDue(retry bool) {
-	if !a.dead && a.store.migrated && (retry || !a.snapshots.CheckpointFailed()) {
-		a.stopOn(a.commit(true))
+func (st *store) commitIfDue(retry bool) {
+	if !st.a.dead && st.migrated && (retry || !st.a.snapshots.CheckpointFailed()) {
+		st.a.stopOn(st.commit(true))
 	}
-	if !a.dead && a.snapshots.CommitDue(a.sessions.Commands-a.store.commands, a.store.rawBytes, retry) {
+	if !st.a.dead && st.a.snapshots.CommitDue(st.a.sessions.Commands-st.commands, st.rawBytes, retry) {
 		// A deleted store keeps its writes in memory. If that ran out, the last copy of the state could be lost.
-		a.dead, a.store.paused = a.store.deleted, a.store.deleted
-		a.stopOn(a.commit(false))
+		st.a.dead, st.paused = st.deleted, st.deleted
+		st.a.stopOn(st.commit(false))
 	}
 }
 
-// maintainStore handles an itemSnapshot for a DiskStateMachine.
-func (a *Applier) maintainStore(it *item) {
-	wanted := (it.asked || a.snapshots.Wanted()) && !a.snapshots.Busy()
-	if !wanted && !it.vacate && !a.snapshots.CommitOverdue() {
-		a.commitIfDue(true)
-		a.snapshots.RemoveUnused()
+// maintain handles an itemSnapshot for a DiskStateMachine.
+func (st *store) maintain(it *item) {
+	wanted := (it.asked || st.a.snapshots.Wanted()) && !st.a.snapshots.Busy()
+	if !wanted && !it.vacate && !st.a.snapshots.CommitOverdue() {
+		st.commitIfDue(true)
+		st.a.snapshots.RemoveUnused()
 		return
 	}
-	if a.stopOn(a.commit(true)); a.dead || a.store.last.slot < a.applied && !a.store.deleted {
+	if st.a.stopOn(st.commit(true)); st.a.dead || st.last.slot < st.a.applied && !st.deleted {
 		return
 	}
-	if it.vacate && !a.store.deleted {
-		a.snapshots.Committed(a.applied, true)
+	if it.vacate && !st.deleted {
+		st.a.snapshots.Committed(st.a.applied, true)
 	}
 	if wanted {
-		a.snapshot()
+		st.a.snapshot()
 	}
 }
 
-// restoreStore replaces the store's state with the snapshot of slot s.
-func (a *Applier) restoreStore(s wire.Slot, src io.Reader) error {
-	if err := a.snapshots.DropCheckpoints(s + 1); err != nil {
+// restore replaces the store's state with the snapshot of slot s.
+func (st *store) restore(s wire.Slot, src io.Reader) error {
+	if err := st.a.snapshots.DropCheckpoints(s + 1); err != nil {
 		return err
 	}
-	*a.store = store{sm: a.store.sm, syncDir: a.store.syncDir, finished: true}
-	if err := a.sm.Restore(src); err != nil {
+	*st = store{a: st.a, sm: st.sm, syncDir: st.syncDir, finished: true}
+	if err := st.a.sm.Restore(src); err != nil {
 		return err
 	}
-	return a.store.syncDir()
-}
-
-// checkQuery stops the node if err, the result of a query, says that the store has failed.
-func (a *Applier) checkQuery(err error) {
-	if a.store != nil && !a.dead && errors.Is(err, api.ErrStoreFailed) {
-		a.stopOn(err)
-	}
-}
-
-// stopOn stops the node if err, an error of the state machine, is not nil.
-func (a *Applier) stopOn(err error) {
-	if err != nil {
-		a.dead = true
-		a.snapshots.Fail(err)
-	}
+	return st.syncDir()
 }

@@ -63,14 +63,14 @@ func (c *Checkup) Report() *health.Report {
 		verdict = max(verdict, g.Loop.Verdict())
 		c.addQuorums(g, &r.Quorums)
 		if g.Store != nil { // so that the report does not call a node ready whose files were just deleted
-			g.Applier.Scrub(g.Store.Missing, false)
+			g.Applier.Scrubber.Scrub(g.Store.Missing, false)
 		}
 		wait.Add(1)
-		g.Applier.ReadState(func(st *apply.State, busy string) {
+		g.Applier.Status.ReadState(func(st *apply.State, busy string) {
 			defer wait.Done()
 			if of.Busy = busy; st != nil && !c.Node.IsAuxiliary() {
 				wait.Add(1)
-				g.Applier.Samples(func(samples []health.Sample) {
+				g.Applier.Hashes.Samples(func(samples []health.Sample) {
 					of.Samples = samples
 					wait.Done()
 				})
@@ -81,7 +81,7 @@ func (c *Checkup) Report() *health.Report {
 	r.Verdict = verdict.String()
 	r.NeedsPeers = c.Admission.NeedsPeers()
 	r.Repairs = c.Repairs.Found()
-	r.Unsaved = slices.ContainsFunc(c.Node.Groups, func(g *duty.Group) bool { return g.Applier.StoreLost() != nil })
+	r.Unsaved = slices.ContainsFunc(c.Node.Groups, func(g *duty.Group) bool { return g.Applier.Scrubber.StoreLost() != nil })
 	lags := c.Lags()
 	for i, id := range peers {
 		r.Links[i].Lag = lags[id]
@@ -137,7 +137,7 @@ func (c *Checkup) Lags() map[wire.NodeID]health.Lag {
 // storeReport returns the size of the node's states.
 func (c *Checkup) storeReport() (r health.Store) {
 	for _, g := range c.Node.Groups {
-		s, files := g.Applier.StateSize(), uint64(0)
+		s, files := g.Applier.Sizes.StateSize(), uint64(0)
 		if g.Store != nil {
 			files = uint64(g.Store.Bytes.Load())
 		}

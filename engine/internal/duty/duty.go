@@ -113,7 +113,7 @@ func (g *Group) RetrySnapshot() { g.Applier.RetrySnapshot(g.Loop.LogBytes(), g.A
 
 // StateBytes returns the size of the state, or else of its store's files. It is 0 if both are unknown.
 func (g *Group) StateBytes() int64 {
-	if n := g.Applier.StateSize().Bytes; n > 0 || g.Store == nil {
+	if n := g.Applier.Sizes.StateSize().Bytes; n > 0 || g.Store == nil {
 		return int64(n)
 	}
 	return g.Store.Bytes.Load()

@@ -126,7 +126,7 @@ func (w *Watch) capacity(g *Gauge, state int64) int64 {
 // stateSizes sums the sizes that the state machines report.
 func stateSizes(n *duty.Node) (inMemory, onDisk int64) {
 	for _, g := range n.Groups {
-		if size := int64(g.Applier.StateSize().Bytes); g.Store == nil {
+		if size := int64(g.Applier.Sizes.StateSize().Bytes); g.Store == nil {
 			inMemory += size
 		} else {
 			onDisk += size
@@ -188,7 +188,7 @@ func (w *Watch) Receive(from wire.NodeID, data []byte) error {
 // GroupsAtCeiling returns the number of groups that refuse to grow.
 func (w *Watch) GroupsAtCeiling() (count int) {
 	for _, g := range w.n.Groups {
-		if ceiling := g.Applier.Ceiling(); ceiling != 0 && g.Applier.StateSize().Bytes >= ceiling&^upkeep.Strict {
+		if ceiling := g.Applier.Sizes.Ceiling(); ceiling != 0 && g.Applier.Sizes.StateSize().Bytes >= ceiling&^upkeep.Strict {
 			count++
 		}
 	}

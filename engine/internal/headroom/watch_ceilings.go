@@ -49,7 +49,7 @@ func (c *ceilings) step(own Report) {
 		return
 	}
 	now := n.Now()
-	hasCeiling := slices.ContainsFunc(n.Groups, func(g *duty.Group) bool { return g.Applier.Ceiling() != 0 })
+	hasCeiling := slices.ContainsFunc(n.Groups, func(g *duty.Group) bool { return g.Applier.Sizes.Ceiling() != 0 })
 	own.Asks = own.Asks || hasCeiling || own.Capacity != Unlimited
 	needed := own.Asks || c.voters.Asked(now)
 	if !needed || c.level() < feature.Shortage {
@@ -78,7 +78,7 @@ func (c *ceilings) step(own Report) {
 }
 
 // bounded reports whether the group's store can have a ceiling. A node without data only assumes its level.
-func bounded(g *duty.Group) bool { return g.Applier.Bounded() && g.Applier.Applied() > 0 }
+func bounded(g *duty.Group) bool { return g.Applier.Sizes.Bounded() && g.Applier.Applied() > 0 }
 
 // votersWithState returns the voters that are not auxiliary, and how many voters the cluster needs.
 func votersWithState(n *duty.Node) (voters []wire.NodeID, quorum int) {
@@ -115,7 +115,7 @@ func (c *ceilings) propose(room Range, all bool, now int64) {
 	purges := c.level() >= feature.ReceiptExpiry
 	for i, g := range n.Groups {
 		proposes := all || n.Mode == paxos.ModeMulti && n.Leads(g)
-		if !proposes || !g.Applier.Bounded() {
+		if !proposes || !g.Applier.Sizes.Bounded() {
 			continue
 		}
 		c.groups[i].propose(g, room, now)
@@ -126,8 +126,8 @@ func (c *ceilings) propose(room Range, all bool, now int64) {
 }
 
 func (c *groupCeiling) propose(g *duty.Group, room Range, now int64) {
-	ceiling := int64(g.Applier.Ceiling())
-	next := NextCeiling(ceiling, int64(g.Applier.StateSize().Bytes), room)
+	ceiling := int64(g.Applier.Sizes.Ceiling())
+	next := NextCeiling(ceiling, int64(g.Applier.Sizes.StateSize().Bytes), room)
 	waits := c.executed.Load() && ceiling == c.replaced && now-c.proposedAt < ceilingRetry
 	if next == ceiling || waits || c.proposing.Swap(true) {
 		return

@@ -144,7 +144,7 @@ func (w *diskWatch) free(n *duty.Node, d Disk, logLimit int64, urgent bool) {
 	for i, g := range n.Groups {
 		size := g.StateBytes()
 		if g.Store != nil { // deleted keys must reach the disk in small commits, so that their cost is measured in time
-			size = max(size-deletedKeyBytes*int64(g.Applier.StateSize().DeletedKeys), 0)
+			size = max(size-deletedKeyBytes*int64(g.Applier.Sizes.StateSize().DeletedKeys), 0)
 		}
 		w.peaks[i] = max(w.peaks[i], size)
 		if logLimit == 0 || n.IsAuxiliary() {

@@ -27,7 +27,7 @@ type memorySaver struct {
 
 func (w *memoryWatch) measure(n *duty.Node, state int64, holdsState bool) {
 	for _, g := range n.Groups {
-		state += int64(g.Applier.ReceiptMemory())
+		state += int64(g.Applier.Sizes.ReceiptMemory())
 	}
 	r, ok := w.meter.Read(state, holdsState)
 	if !ok {
@@ -51,13 +51,13 @@ func (w *memoryWatch) save(n *duty.Node) {
 		w.saving = w.saving || s.worked.Load()
 		changed := tight != s.tight || tight && s.applied != g.Applier.Applied()
 		due := changed || s.worked.Load()
-		able := g.Store == nil && g.Applier.Bounded()
+		able := g.Store == nil && g.Applier.Sizes.Bounded()
 		if !due || !able || s.pending.Swap(true) {
 			continue
 		}
 		s.tight = tight
 		s.applied = g.Applier.Applied()
-		g.Applier.SaveMemory(tight, func(worked bool) {
+		g.Applier.Sizes.SaveMemory(tight, func(worked bool) {
 			s.worked.Store(worked)
 			s.pending.Store(false)
 		})

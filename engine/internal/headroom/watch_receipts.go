@@ -22,7 +22,7 @@ const purgePause = int64(5 * time.Second)
 
 // step proposes the purge of the next part, if that is due.
 func (p *receiptPurger) step(n *duty.Node, g *duty.Group, now int64) {
-	if g.Applier.ReceiptLists() == 0 || now < p.dueAt.Load() || p.proposing.Swap(true) {
+	if g.Applier.Sizes.ReceiptLists() == 0 || now < p.dueAt.Load() || p.proposing.Swap(true) {
 		return
 	}
 	p.dueAt.Store(now + purgePause)

@@ -156,3 +156,15 @@ type Counters struct {
 // SnapshotRetryTicks is how often a group checks for an overdue snapshot when no slots are being applied. A snapshot
 // can be overdue because the last one failed, or was still being written when the log filled up.
 const SnapshotRetryTicks = 50
+
+// coreControls has the methods of the core that are not part of its public API.
+type coreControls interface {
+	SetDisplaced(wire.NodeID)
+	HandOver(to wire.NodeID, reason string)
+	Retire(reason string) bool
+	HoldChange()
+	ReleaseChange(refusal string)
+	CancelJoin(wire.NodeID) (paxos.Outcome, error)
+	ProbeDisk()
+	LimitReplies(send, hold int64)
+}

@@ -4,13 +4,12 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // noteLinks tells the core the state of the links.
 func (l *Loop) noteLinks() {
-	hidden.In(l.core).SetDisplaced(l.cluster.Displaced())
+	l.controls.SetDisplaced(l.cluster.Displaced())
 	l.core.Links(func(peer wire.NodeID) paxos.Link {
 		s := l.host.Link(peer, l.now)
 		return paxos.Link{Window: s.Window, Backlog: s.Backlog, Bandwidth: s.Bandwidth, Busy: s.Busy,

@@ -49,14 +49,15 @@ type Loop struct {
 	lease    Lease
 	memory   memory
 
-	core    *paxos.Replica
-	batcher *batching.Batcher[api.Completion]
-	pacer   pacer
-	waiting waiting
-	events  []event
-	handled int // number of events started so far; an iteration stops short of len(events) only on ErrDiverged
-	msg     wire.Message
-	now     int64 // nanotime at the start of the current iteration
+	core     *paxos.Replica
+	controls coreControls
+	batcher  *batching.Batcher[api.Completion]
+	pacer    pacer
+	waiting  waiting
+	events   []event
+	handled  int // number of events started so far; an iteration stops short of len(events) only on ErrDiverged
+	msg      wire.Message
+	now      int64 // nanotime at the start of the current iteration
 
 	// Invariant: inflights holds, in slot order, the batches proposed during the current leadership that are not yet
 	// known to be chosen.
@@ -161,7 +162,9 @@ func New(c Config, h Host, cluster Cluster, m Monitor) *Loop {
 // Start gives the loop its Paxos core. The slots up to backupSlot came from a backup, and are not votes of this node.
 // The first iteration carries out the work that the core produced while loading the log.
 func (l *Loop) Start(core *paxos.Replica, backupSlot wire.Slot) {
-	l.core, l.backupSlot = core, backupSlot
+	l.core = core
+	l.controls = hidden.In(core)
+	l.backupSlot = backupSlot
 	l.pacer = pacer{c: &l.c, batcher: l.batcher, inflights: &l.inflights, fixedWindow: &l.shared.window,
 		congested: core.Congested}
 	l.clock.start(l.host.Now(), l.c.Tick)
@@ -301,7 +304,7 @@ func (l *Loop) handle(e *event) {
 	case eventTransfer:
 		l.transfer(e.peer, e.onTransfer)
 	case eventHandOver:
-		hidden.In(l.core).HandOver(e.peer, e.why)
+		l.controls.HandOver(e.peer, e.why)
 	case eventRetire:
 		l.retire(e.onTransfer)
 	case eventVotesLost:
@@ -491,7 +494,7 @@ func (l *Loop) Shutdown() {
 	}
 	l.lease.publish(paxos.Lease{})
 	l.core.Resign(stopReason)
-	if saving || l.applier.OnDisk() || l.applier.Schema() != nil { // a store and a typed state are saved when they close
+	if saving || l.applier.OnDisk() || l.applier.Typed.Schema() != nil { // a store and a typed state are saved when they close
 		l.core.Saving(l.chosen)
 	}
 	out := l.core.Output()

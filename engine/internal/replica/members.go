@@ -7,7 +7,6 @@ import (
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -45,7 +44,7 @@ func (l *Loop) change(q *changeRequest) {
 // beginChange passes ch to the core.
 func (l *Loop) beginChange(ch paxos.Change) (paxos.Outcome, error) {
 	if l.cancelsJoin(ch) {
-		outcome, err := hidden.In(l.core).CancelJoin(ch.Remove)
+		outcome, err := l.controls.CancelJoin(ch.Remove)
 		if outcome == paxos.Taken {
 			l.changed(&api.MembersError{Reason: fmt.Sprintf("cancelled by the removal of node %d", ch.Remove)})
 		}
@@ -53,7 +52,7 @@ func (l *Loop) beginChange(ch paxos.Change) (paxos.Outcome, error) {
 	}
 	outcome, err := l.core.ChangeMembers(ch)
 	if outcome == paxos.Taken && l.cluster.ChecksReach() {
-		hidden.In(l.core).HoldChange()
+		l.controls.HoldChange()
 	}
 	return outcome, err
 }
@@ -78,7 +77,7 @@ func (l *Loop) checkReach(m wire.Member) {
 // reached passes the result of checkReach to the core, unless request q has ended meanwhile.
 func (l *Loop) reached(q *changeRequest, refusal string) {
 	if l.changing == q {
-		hidden.In(l.core).ReleaseChange(refusal)
+		l.controls.ReleaseChange(refusal)
 	}
 }
 

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"github.com/paxbench/paxbench/internal/base/budget"
-	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -106,7 +105,7 @@ func (l *Loop) limitCore() {
 	fetch /= int64(max(l.c.Load.behind.Load(), 1))
 	l.core.LimitMemory(ahead, max(fetch, 0))
 	disk := &l.memory.sync
-	hidden.In(l.core).LimitReplies(max(disk.Room()/2, disk.Part.Share()/16), ahead)
+	l.controls.LimitReplies(max(disk.Room()/2, disk.Part.Share()/16), ahead)
 }
 
 // chargeMemory brings the accounts of the core and the batcher up to date.

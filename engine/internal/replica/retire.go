@@ -2,7 +2,6 @@ package replica
 
 import (
 	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -10,7 +9,7 @@ const stopReason = "its node stops"
 
 // retire carries out Retire.
 func (l *Loop) retire(started func(error)) {
-	if !hidden.In(l.core).Retire(stopReason) {
+	if !l.controls.Retire(stopReason) {
 		started(api.ErrTransfer)
 		return
 	}

@@ -185,7 +185,7 @@ func (l *Loop) publish(st paxos.Status) {
 	s.status, s.lags = st, l.core.AppendLags(s.lags[:0])
 	s.catchUp.update(&s.status, l.c.Mode, l.host.Now())
 	s.mu.Unlock()
-	l.shared.drained.Store(st.InFlight == 0 && l.applier.Closing())
+	l.shared.drained.Store(st.InFlight == 0 && l.applier.Typed.Closing())
 }
 
 // publishLeadership publishes a leader only together with its epoch, which the loop learns from the core's events.

@@ -3,8 +3,6 @@ package replica
 import (
 	"math"
 	"time"
-
-	"github.com/paxbench/paxbench/internal/base/hidden"
 )
 
 // The core counts time in ticks, but the loop does not wake up for each one. It sleeps for as many ticks as the core
@@ -74,7 +72,7 @@ func (l *Loop) tick(n int64) {
 	for range n {
 		l.core.Tick()
 		if l.reloads.tick() {
-			hidden.In(l.core).ProbeDisk()
+			l.controls.ProbeDisk()
 		}
 	}
 	t.ticks += uint64(n)

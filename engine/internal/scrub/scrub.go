@@ -46,12 +46,12 @@ func (s *Scrubber) Run() {
 	for next := 0; len(s.groups) > 0 && s.n.Sleep(scrubInterval); {
 		for range min(len(s.groups), scrubGroups) {
 			g := s.groups[next]
-			g.Applier.Scrub(g.Store.Missing, true)
+			g.Applier.Scrubber.Scrub(g.Store.Missing, true)
 			g.Store.Measure()
 			next = (next + 1) % len(s.groups)
 		}
 		for _, g := range s.groups {
-			if err := g.Applier.StoreLost(); err != nil {
+			if err := g.Applier.Scrubber.StoreLost(); err != nil {
 				s.rescue(err)
 				return
 			}
@@ -64,14 +64,14 @@ func (s *Scrubber) Run() {
 func (s *Scrubber) rescue(cause error) {
 	for saved := false; !saved; {
 		for _, g := range s.groups {
-			g.Applier.Scrub(g.Store.Missing, false)
+			g.Applier.Scrubber.Scrub(g.Store.Missing, false)
 		}
-		for wait := true; wait; wait = slices.ContainsFunc(s.groups, func(g *duty.Group) bool { return g.Applier.Scrubbing() }) {
+		for wait := true; wait; wait = slices.ContainsFunc(s.groups, func(g *duty.Group) bool { return g.Applier.Scrubber.Scrubbing() }) {
 			if !s.n.Sleep(scrubInterval / 20) {
 				return
 			}
 		}
-		saved = !slices.ContainsFunc(s.groups, func(g *duty.Group) bool { return !g.Applier.Saved() })
+		saved = !slices.ContainsFunc(s.groups, func(g *duty.Group) bool { return !g.Applier.Scrubber.Saved() })
 	}
 	if !errors.Is(cause, api.ErrStoreFailed) {
 		cause = fmt.Errorf("%w: %w", api.ErrStoreFailed, cause)

@@ -1,0 +1,103 @@
+package apply
+
+import (
+	"go.uber.org/atomic"
+
+	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/internal/adminapi/health"
+)
+
+// Hashes samples an applier's state, so that replicas can be compared.
+type Hashes struct {
+	a        *Applier
+	sampler  health.Sampler
+	sampling atomic.Bool // a request of ReadSamples is pending
+}
+
+// sampleHash records the state hash after the slot that was just applied, if the sampler wants it.
+func (hs *Hashes) sampleHash() {
+	if hs.a.Typed.samplesState() {
+		hs.a.Typed.hashes.sampleStateIfDue()
+	}
+	if !hs.sampler.Due(hs.a.applied) {
+		return
+	}
+	if x, ok := hs.sample(); ok {
+		hs.sampler.Add(x)
+	}
+}
+
+// Samples passes fn the hashes with which 'status' compares the replicas, and starts recording later ones. Call it only from
+// a ReadState callback that has received a state.
+func (hs *Hashes) Samples(fn func([]health.Sample)) {
+	hs.a.Typed.noteDrop(true)
+	if hs.a.Typed.hasSchema() && !hs.a.Typed.sm.Outgrown() {
+		hs.a.Typed.hashes.stateSamples(true, fn)
+	} else {
+		fn(hs.plainSamples())
+	}
+}
+
+func (hs *Hashes) plainSamples() []health.Sample {
+	x, ok := hs.sample()
+	if !ok {
+		return nil
+	}
+	samples := hs.sampler.Request(x)
+	samples[len(samples)-1].Results = !hs.a.Hasher()
+	return samples
+}
+
+// ReadSamples is like Samples for the peers, once the applier has worked through its queue. It does nothing while an
+// earlier call is pending, so that requests do not pile up behind a state machine that hangs.
+func (hs *Hashes) ReadSamples(urgent bool, fn func([]health.Sample)) {
+	if hs.sampling.Swap(true) {
+		return
+	}
+	done := func(samples []health.Sample) {
+		hs.sampling.Store(false)
+		fn(samples)
+	}
+	q := &statusRequest{fn: func(st *State) {
+		if st == nil {
+			hs.sampling.Store(false)
+			return
+		}
+		hs.a.Typed.noteDrop(true)
+		if hs.a.Typed.samplesState() {
+			hs.a.Typed.hashes.stateSamples(urgent, done)
+		} else {
+			done(hs.plainSamples())
+		}
+	}}
+	hs.a.Status.add(q)
+	hs.a.put(item{kind: itemStatus, status: q})
+}
+
+// sample returns the hash of a Hasher, or else the hash of the results.
+func (hs *Hashes) sample() (x health.Sample, ok bool) {
+	if !hs.a.Hasher() {
+		return health.Sample{Slot: hs.a.applied, Hash: hs.a.sessions.Results}, hs.a.sessions.Results != 0
+	}
+	x.Slot = hs.a.applied
+	x.Hash, ok = hs.stateHash()
+	return x, ok
+}
+
+// stateHash returns the state machine's hash if it implements Hasher. As with queries, a panic is logged and does not
+// stop the node.
+func (hs *Hashes) stateHash() (hash uint64, ok bool) {
+	h, ok := hs.a.sm.(api.Hasher)
+	if !ok {
+		return 0, false
+	}
+	hs.a.enter(callHash)
+	defer func() {
+		hs.a.enter(callNone)
+		if v := recover(); v != nil {
+			hs.a.panicked("StateHash", v)
+			hash, ok = 0, false
+		}
+	}()
+	return h.StateHash(), true
+}
