@@ -35,7 +35,7 @@ var floors = []floor{
 	{"adminapi", []string{"internal/adminapi"}},
 	{"components", slices.Concat(
 		in("engine", "api", "paxos", "wal", "snapshot", "transport"),
-		in("engine/internal", "clock", "job", "pacing", "pipe", "results", "transient", "unlink"))},
+		in("engine/internal", "aligned", "clock", "job", "pacing", "pipe", "results", "transient", "unlink"))},
 	{"remedy", []string{"internal/remedy"}},
 	{"wire", []string{"wire", "batching"}},
 	{"base", []string{"internal/base"}},

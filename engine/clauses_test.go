@@ -40,7 +40,8 @@ func stoppedNode(t *testing.T, size int) *Node {
 func standIn(t *testing.T, like *Node) *Node {
 	n := &Node{log: slog.New(slog.DiscardHandler), started: time.Now(), stopping: make(chan struct{})}
 	n.c = Config{Node: like.c.Node, Cluster: like.c.Cluster, Members: like.c.Members, Dir: t.TempDir()}
-	n.groups = []*Group{{id: 1, node: n, loop: like.Group(1).loop}}
+	n.groups = []*Group{{id: 1, node: n, loop: like.Group(1).loop, view: like.Group(1).view}}
+	n.addrs = like.addrs
 	giveAdmission(t, n, identity.Stored{})
 	return n
 }

@@ -6,6 +6,9 @@
 //
 // # Getting started
 //
+// A program needs four calls: [Open] starts a node, [Node.Group] returns a group, [Group.Do] writes to it, and
+// [Node.Close] stops the node.
+//
 // Package engine/typed makes a state machine from functions on your own types. To work with bytes, fill in a [Simple] or
 // implement [StateMachine]. To keep the state in your own database, implement [DiskStateMachine].
 // Then call [Open] on every node:
@@ -73,6 +76,22 @@
 // blocking Propose or Query on the same node. A slow state machine stalls only its group, and delays Status by at most
 // one second and Close by at most five. A callback that reports an error may run on a worker, and then stalls all of
 // that worker's groups.
+//
+// # The other names
+//
+//   - Monitoring: [Node.Ready], [Group.Status] and [Node.Measurements].
+//   - Members and leaders: [Group.EnsureMembers], [Group.Transfer] and [Group.WhileLeading].
+//   - Backups and repairs: [Node.Backup], [Restore], [Examine], [CheckStores] and [PlanRefounding].
+//
+// # Plumbing
+//
+// These names are exported for other parts of this module. An application does not need them.
+//
+//   - For the simulator: [Driver], [DriverConfig], [GroupDriver], [Digest], [Limits], [Usage] and [TransferRetry].
+//   - For the benchmark, as parts of [Metrics]: [Activity], [ApplierTimes], [BatchWaits], [CommandStages], [Instances],
+//     [Takeovers] and [Tuning].
+//   - For the client and the command: [Welcome], [GroupsStatus], [GroupsMembers], [CheckStanding], [HasJoined],
+//     [PatientLogger], [RecoveryLevel] and [SnapshotMembers].
 //
 // The protocol itself is in engine/paxos, the log in engine/wal, the network in engine/transport and the snapshot
 // format in engine/snapshot. docs/internals/architecture.md follows a command through the code.

@@ -1,12 +1,10 @@
 package engine
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync"
 	"testing"
 )
 
@@ -73,22 +71,4 @@ func TestPatientLogger(t *testing.T) {
 	if last := text.text[len(text.text)-1]; !strings.Contains(last, "last") {
 		t.Errorf("a line is not written when Info returns: %s", last)
 	}
-}
-
-// lockedBuffer is a bytes.Buffer for log output that is safe for concurrent use.
-type lockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lockedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *lockedBuffer) lines() []string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return strings.Split(strings.TrimSpace(l.b.String()), "\n")
 }

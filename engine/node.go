@@ -93,7 +93,8 @@ type Node struct {
 }
 
 // Open starts a node. It loads the snapshots and the log from the data directory, and syncs them to disk before it
-// sends any message. Open does not wait for a leader to be elected; see [Node.Ready].
+// sends any message. Open does not wait for a leader to be elected; see [Node.Ready]. To write, call
+// [Group.Do] on node.Group(1), which does wait.
 //
 // Open fails if the configuration is invalid (all problems are joined into one error), if it cannot listen on the
 // address, or if the data directory is:
@@ -235,7 +236,8 @@ func (n *Node) start(cores []*paxos.Replica) {
 	}
 }
 
-// Group returns the group with the given ID, or nil if there is none. IDs start at 1.
+// Group returns the group with the given ID, or nil if there is none. IDs start at 1. Write to it with [Group.Do], and
+// read with [Group.Read].
 func (n *Node) Group(id wire.GroupID) *Group {
 	if id == 0 || int64(id) > int64(len(n.groups)) {
 		return nil

@@ -35,7 +35,8 @@ func (b *Book) CheckMove(m wire.Member) error {
 	if err == nil || ask(func(ctx context.Context) (transport.Standing, error) { return b.tcp.Ask(ctx, m.Node) }) != nil {
 		return nil
 	}
-	return &api.MembersError{Reason: fmt.Sprintf("node %d does not answer at %q, but does at its current address: %v", m.Node, m.Addr, err)}
+	return &api.MembersError{Reason: fmt.Sprintf("node %d does not answer at %q, but does at its current address: %v",
+		m.Node, m.Addr, err)}
 }
 
 // probeTimeout limits each step of dialing a node to see whether it answers. It allows for one lost packet.

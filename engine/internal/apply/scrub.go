@@ -66,7 +66,8 @@ func (sc *Scrubber) scrub(missing func() error, verify bool) {
 // loseStore notes that the next start cannot use the store, which makes the node save the state and stop.
 func (sc *Scrubber) loseStore(why error) {
 	if sc.StoreLost() == nil {
-		sc.a.log.Error("files of the store are missing or unusable: saving the state in a snapshot; do not stop this node", "err", why)
+		sc.a.log.Error("files of the store are missing or unusable: saving the state in a snapshot; do not stop this node",
+			"err", why)
 		sc.a.snapshots.KeepLog()
 		sc.lostAt.Store(uint64(sc.a.applied))
 		sc.storeLost.Store(why)

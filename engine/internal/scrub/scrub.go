@@ -62,11 +62,12 @@ func (s *Scrubber) Run() {
 // rescue stops the node after a store has lost files. It waits until every group has checked its own files, because the
 // cause may have hit several, and until those that have lost some have saved their state.
 func (s *Scrubber) rescue(cause error) {
+	scrubbing := func(g *duty.Group) bool { return g.Applier.Scrubber.Scrubbing() }
 	for saved := false; !saved; {
 		for _, g := range s.groups {
 			g.Applier.Scrubber.Scrub(g.Store.Missing, false)
 		}
-		for wait := true; wait; wait = slices.ContainsFunc(s.groups, func(g *duty.Group) bool { return g.Applier.Scrubber.Scrubbing() }) {
+		for wait := true; wait; wait = slices.ContainsFunc(s.groups, scrubbing) {
 			if !s.n.Sleep(scrubInterval / 20) {
 				return
 			}
