@@ -237,6 +237,16 @@ func childrenOf(t *testing.T, parent int) (pids []int) {
 	return pids
 }
 
+// nodesAmong returns the processes that run "serve". They must still be alive.
+func nodesAmong(pids []int) (nodes []int) {
+	for _, pid := range pids {
+		if args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); bytes.Contains(args, []byte("\x00serve\x00")) {
+			nodes = append(nodes, pid)
+		}
+	}
+	return nodes
+}
+
 func mustEnd(t *testing.T, pids []int) {
 	t.Helper()
 	for _, pid := range pids {
@@ -273,10 +283,10 @@ func TestInterrupt(t *testing.T) {
 		t.Parallel()
 		args := long()
 		cmd, out, children, told := startLongRun(t, args...)
-		if len(children) != 3 {
+		if len(nodesAmong(children)) != 3 {
 			t.Errorf("children %v", children)
 		}
-		syscall.Kill(children[0], syscall.SIGSTOP) // make the checks that follow the first ^C hang
+		syscall.Kill(nodesAmong(children)[0], syscall.SIGSTOP) // make the checks that follow the first ^C hang
 		cmd.Process.Signal(os.Interrupt)
 		select {
 		case <-told:
@@ -300,11 +310,11 @@ func TestInterrupt(t *testing.T) {
 	t.Run("killed", func(t *testing.T) {
 		t.Parallel()
 		cmd, _, children, _ := startLongRun(t, long()...)
-		cmd.Process.Kill()
-		cmd.Wait()
-		if len(children) != 3 {
+		if len(nodesAmong(children)) != 3 {
 			t.Errorf("children %v", children)
 		}
+		cmd.Process.Kill()
+		cmd.Wait()
 		mustEnd(t, children)
 	})
 }
