@@ -16,7 +16,7 @@ func makeBusy(r *result.Result) {
 }
 
 // TestRecordsOfBusyMachine checks that a busy runner hides no regression, and that a side is not blamed for a disturbance
-// that only it suffered.
+// that only it suffered. The cause ByMachine passes a build, so a B that measured worse must not get it.
 func TestRecordsOfBusyMachine(t *testing.T) {
 	changes := map[string]func(*result.Result){
 		"equal":  func(*result.Result) {},
@@ -42,9 +42,44 @@ func TestRecordsOfBusyMachine(t *testing.T) {
 			changes[c.b](r)
 		}
 		r, err := Recorded(s.A, s.B, false, DefaultOptions())
-		if err != nil || r.Verdict != c.want || (r.Cause == result.ByMachine) != (c.want == Inconclusive) {
+		if err != nil || r.Verdict != c.want || (r.Cause == result.ByMachine) != (c.b == "equal") {
 			t.Errorf("%+v: got %s, cause %q: %q, %v", c, r.Verdict, r.Cause, r.Reasons, err)
 		}
+	}
+}
+
+// TestFlawHidesNoRegression checks that neither one failed operation nor one short record hides a tenfold latency.
+func TestFlawHidesNoRegression(t *testing.T) {
+	for _, gate := range []string{"mean", "writes.mean", "p99"} {
+		s := drifting(1, 8, 0)
+		for side, runs := range (attempts{s.A, s.B}) {
+			for _, r := range runs {
+				took := []int64{1e6, 1e7}[side]
+				r.Latency.Response = result.Latency{P50: took, P99: took, Max: took, Mean: took, Count: 1e5}
+				r.Throughput = result.Throughput{Window: 1e10, Ops: 1e5, OpsPerSec: 1e4, Failed: 1}
+			}
+		}
+		s.B[0].Latency.Response.Count = 50
+		r, err := Recorded(s.A, s.B, false, Options{Threshold: 0.03, Gates: []string{gate}})
+		if err != nil || r.Verdict != Regression {
+			t.Errorf("%s: got %s: %q, %v", gate, r.Verdict, r.Reasons, err)
+		}
+		r, err = Recorded(s.A, s.B, false, Options{Threshold: 0.03, Gates: []string{"max"}})
+		if m := r.Metrics[len(r.Metrics)-1]; err != nil || m.Name != "max" || m.Verdict != Unclear {
+			t.Errorf("neither side has a maximum: %+v, %v", m, err)
+		}
+	}
+}
+
+// TestNoteOfSettings checks that the record names a setting that differs, even if a side has no usable run.
+func TestNoteOfSettings(t *testing.T) {
+	s := drifting(1, 1, 0)
+	s.A[0].Config.Nodes = 3
+	s.B[0].Config.Nodes = 5
+	s.B[0].Partial = true
+	r, err := Recorded(s.A, s.B, false, DefaultOptions())
+	if err != nil || !slices.Contains(r.Notes, `settings differ: nodes "3" and "5"`) {
+		t.Errorf("%+v, %v", r, err)
 	}
 }
 

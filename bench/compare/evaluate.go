@@ -192,8 +192,11 @@ func exact(c *count, stage string, a, b []*result.Result, threshold float64) (Me
 // timed compares a timing metric. Ratios are B/A, per pair if the runs are paired. Intervals are computed on a log
 // scale.
 func (s *Sets) timed(t result.Metric, va, vb []float64, level, threshold float64) (Metric, bool) {
-	if len(va) == 0 || len(vb) == 0 || len(va) < len(s.A) || len(vb) < len(s.B) {
-		return Metric{}, false // skip the metric unless every run has it
+	n := min(len(va), len(vb))
+	inEveryRun := n > 0 && len(va) >= len(s.A) && len(vb) >= len(s.B)
+	inEnoughRecords := !s.Paired && t.IsPercentile() && n >= RunsMin // one short record must not hide the others' tails
+	if !inEveryRun && !inEnoughRecords {
+		return Metric{}, false
 	}
 	m := Metric{Name: t.Name, Stage: Load, Better: direction(t)}
 	zero := zeroAs(slices.Concat(va, vb))
@@ -216,8 +219,11 @@ func (s *Sets) timed(t result.Metric, va, vb []float64, level, threshold float64
 	m.Lo, m.Hi, m.Confidence = number(math.Exp(e.Lo)), number(math.Exp(e.Hi)), e.Confidence
 	up, down := math.Log1p(threshold), math.Log1p(-min(threshold, 1))
 	m.Verdict = verdictOf(e.Lo > up, e.Hi < down, e.Lo >= down && e.Hi <= up, t.Higher)
-	if m.Verdict == Worse && s.handicapped(1, t) || m.Verdict == Better && s.handicapped(0, t) {
+	if m.Verdict == Worse && s.moreDisturbed(1, t) || m.Verdict == Better && s.moreDisturbed(0, t) {
 		m.Verdict = Unclear
+	}
+	if m.Verdict == Same && 2*cutShort(t, s.B) > len(s.B) {
+		m.Verdict = Unclear // equal lower bounds say nothing about the times
 	}
 	if t.Higher { // a decrease is a regression
 		m.Detectable = number(1 - math.Exp(-e.Detectable(-down)))

@@ -48,10 +48,10 @@ func significant(a, b tally) bool {
 func (all attempts) failedLoad(paired bool) (t [2]tally) {
 	s := Sets{A: all[0], B: all[1], Paired: paired}
 	for side, runs := range all {
-		handicapped := s.handicapped(side, rate)
+		moreDisturbed := s.moreDisturbed(side, rate)
 		for _, r := range runs {
 			j := r.Judge(rate)
-			if j.Cause == result.BySystem && j.Disturbed && handicapped {
+			if j.Cause == result.BySystem && j.Disturbed && moreDisturbed {
 				continue
 			}
 			t[side].runs++
@@ -80,7 +80,7 @@ func (all attempts) failedOps(threshold float64, sliced bool) string {
 			t[side].runs++
 			if n > 0 {
 				t[side].bad++
-				if !r.Validity.Busy && !r.Injected() {
+				if !r.Judge().Busy && !r.Injected() {
 					t[side].certain++
 				}
 			}
@@ -171,6 +171,9 @@ func (r *Report) explain(all attempts, t [2]tally, counts string) {
 	switch {
 	case t[0].certain+t[1].certain > 0:
 		r.Cause, why = result.BySystem, counts+": "+cmp.Or(t[1].why, t[0].why)
+	case t[1].runs < len(all[1]):
+		r.Cause = result.BySetup
+		why = "B failed the load, but the machine disturbed it far more often than A; " + recordAgain
 	case len(unfit) > len(disturbed):
 		r.Cause, why = result.BySetup, fmt.Sprintf("%d runs were invalid: %s", len(unfit), unfit[0])
 	case len(disturbed) > 0 && min(len(all[0]), len(all[1])) >= RunsMin: // fewer runs decide nothing on any machine

@@ -1,9 +1,11 @@
 package compare
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/paxbench/paxbench/bench/result"
 )
@@ -61,11 +63,29 @@ func measured(m result.Metric, runs []*result.Result) (all []float64) {
 			continue
 		}
 		if v >= endless {
-			v = float64(max(r.Throughput.Window, r.Latency.Response.Max))
+			v = finite(m, r)
 		}
 		all = append(all, v)
 	}
 	return all
+}
+
+// finite returns the value that stands for a time that did not end. In a mean, only the unanswered operations count as the
+// length of the run, or else a single one would hide all the others.
+func finite(m result.Metric, r *result.Result) float64 {
+	length := float64(max(r.Throughput.Window, r.Latency.Response.Max))
+	prefix, isMean := strings.CutSuffix(m.Name, "mean")
+	series := cmp.Or(strings.TrimSuffix(prefix, "."), "response")
+	if !isMean || !slices.Contains(result.Series, series) {
+		return length
+	}
+	if r.Unanswered(series) == 0 {
+		series = "response" // a run without reads has no separate series of writes
+	}
+	answered := r.LatencyOf(series)
+	unanswered := float64(r.Unanswered(series))
+	share := unanswered / (unanswered + float64(answered.Count))
+	return share*length + (1-share)*float64(answered.Mean)
 }
 
 // zeroAs returns the value that stands for 0 in a ratio. It is below every positive value.
@@ -123,5 +143,6 @@ func unansweredNote(m result.Metric, runs []*result.Result, whose string) []stri
 	if n == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s got no answer in %d of %s runs, and counts as the length of the run", m.Name, n, whose)}
+	return []string{fmt.Sprintf("%s got no answer in %d of %s runs; an unanswered operation counts as the length of its run",
+		m.Name, n, whose)}
 }

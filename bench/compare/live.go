@@ -175,8 +175,8 @@ func judge(s bench.Slice) result.Judgement {
 	return v.Judge(rate, metricNamed("p50"))
 }
 
-// pooledValidity returns the validity of a side's slices as one run. It failed the load, or was disturbed, if over a
-// third of them were.
+// pooledValidity returns the validity of a side's slices as one run. A failed load or a disturbance counts if over a
+// third of the slices had it.
 func pooledValidity(all []bench.Slice) result.Validity {
 	v := result.Validity{Verdict: result.Valid}
 	byCause := map[result.Cause][]reason.Reason{}
@@ -184,7 +184,7 @@ func pooledValidity(all []bench.Slice) result.Validity {
 	for _, s := range all {
 		j := judge(s)
 		byCause[j.Cause] = append(byCause[j.Cause], j.Why)
-		if s.Run != nil && s.Run.Validity.Busy {
+		if j.Busy {
 			busy++
 		}
 	}
@@ -220,10 +220,10 @@ func (d *driver) combine(all [2][]bench.Slice) (pair [2]*result.Result, err erro
 	var why reason.Reason
 	for i, a := range all[0] {
 		b := all[1][i]
-		switch ofA, ofB := judge(a), judge(b); result.BySetup {
-		case ofA.Cause:
+		switch ofA, ofB := judge(a), judge(b); {
+		case ofA.Cause == result.BySetup:
 			why = ofA.Why
-		case ofB.Cause:
+		case ofB.Cause == result.BySetup:
 			why = ofB.Why
 		default:
 			kept[0] = append(kept[0], a)

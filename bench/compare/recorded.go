@@ -83,6 +83,9 @@ func Recorded(a, b []*result.Result, force bool, o Options) (*Report, error) {
 			}
 			notes = append(notes, "different machines or networks, compared with --force: "+strings.Join(d, "; "))
 		}
+		if d := settingsDiffer(a[0], b[0]); len(d) > 0 {
+			notes = append(notes, "settings differ: "+strings.Join(d, ", "))
+		}
 		if a[0].StartedEmpty() != b[0].StartedEmpty() && a[0].Config.SM == b[0].Config.SM && !a[0].Voided &&
 			!b[0].Voided {
 			notes = append(notes, "only one side started on an empty store, which can look like a change in the "+

@@ -20,6 +20,16 @@ func (m *Metric) worstCase() float64 {
 	return *m.Hi - 1
 }
 
+// bestCase is like worstCase for the smallest regression.
+func (m *Metric) bestCase() float64 {
+	if m.Better == higher {
+		return 1 - *m.Hi
+	}
+	return *m.Lo - 1
+}
+
+const recordAgain = "record both under the same conditions"
+
 func (m *Metric) isTimedGate() bool { return m.Gate && m.Lo != nil && m.Hi != nil }
 
 // noteUndecided lists the gates that neither show a regression nor rule one out.
@@ -86,9 +96,9 @@ func disturbedIn(runs []*result.Result, figures ...result.Metric) tally {
 	return t
 }
 
-// handicapped reports whether the machine disturbed a figure significantly more often on this side than on the other. The
+// moreDisturbed reports whether the machine disturbed a figure significantly more often on this side than on the other. The
 // machine can then explain that the side is worse. Paired runs share their conditions.
-func (s *Sets) handicapped(side int, m result.Metric) bool {
+func (s *Sets) moreDisturbed(side int, m result.Metric) bool {
 	runs := attempts{s.A, s.B}
 	return !s.Paired && significant(disturbedIn(runs[1-side], m), disturbedIn(runs[side], m))
 }
@@ -122,12 +132,18 @@ func (r *Report) weighDisturbance(s Sets, detect float64) {
 		t.bad, t.runs, unit, t.why))
 	for _, m := range r.Metrics {
 		of := metricNamed(m.Name)
-		unproved := s.handicapped(0, of) || s.handicapped(1, of) && m.Verdict == Unclear
-		if r.Verdict == OK && m.isTimedGate() && unproved {
+		unproved := s.moreDisturbed(0, of) || s.moreDisturbed(1, of) && m.Verdict == Unclear
+		switch {
+		case !m.isTimedGate() || !unproved:
+		case (r.Verdict == OK || r.Cause == result.ByMachine) && m.bestCase() > m.limit(r.Threshold):
+			r.Verdict = Inconclusive
+			r.Cause = result.BySetup // ByMachine would let a regression of any size pass a build
+			r.reason("%s is worse, but the machine disturbed B far more often than A; %s", m.Name, recordAgain)
+		case r.Verdict == OK:
 			r.Verdict = Inconclusive
 			r.Cause = result.ByMachine
-			r.reason("the machine disturbed one side far more often, which can cause or hide a change of %s; "+
-				"record both under the same conditions", m.Name)
+			r.reason("the machine disturbed one side far more often, which can cause or hide a change of %s; %s",
+				m.Name, recordAgain)
 		}
 	}
 	first := slices.IndexFunc(r.Metrics, func(m Metric) bool { return m.isTimedGate() })

@@ -292,20 +292,24 @@ func (s *search) measure(p *SearchPoint) error {
 func measured(r *result.Result, slos []result.SLO) Measured {
 	m := Measured{
 		Valid: r.Validity.Verdict == result.Valid, Reasons: r.Validity.Reasons, OpsPerSec: r.Throughput.OpsPerSec,
-		Response: r.Latency.Response, Service: r.Latency.Service, Lag: r.Latency.Lag, Busy: r.Validity.Busy,
+		Response: r.Latency.Response, Service: r.Latency.Service, Lag: r.Latency.Lag, Busy: r.Judge().Busy,
 		Limit: r.Bottleneck.Text,
 	}
 	if r.Unanswered("response") > 0 {
 		m.RankedResponse = r.Ranked("response")
 		m.RankedService = r.Ranked("service")
 	}
+	usable := r.Judge(metricOf(FigureOps)).Usable()
 	met := r.Check(slos)
 	for _, slo := range r.SLOs {
 		if !slo.Met {
 			m.Missed = append(m.Missed, slo.Text)
+			if usable && !r.Excuses(slo) {
+				m.Busy = false // a quiet machine would miss this objective too
+			}
 		}
 	}
-	m.Met = met && r.Judge(metricOf(FigureOps)).Usable() // each objective has checked its own samples
+	m.Met = met && usable // each objective has checked its own samples
 	if !m.Met {
 		// Check whether the objectives would have been met without the queueing delay in the generator.
 		sent := *r
@@ -361,7 +365,7 @@ type SearchPoint struct {
 // Measured is one run at a rate. Latencies are nanoseconds.
 type Measured struct {
 	Met       bool           `json:"met"`             // the run met all objectives, perhaps despite a disturbance
-	Busy      bool           `json:"busy,omitempty"`  // other programs were using the machine
+	Busy      bool           `json:"busy,omitempty"`  // the machine was busy, and that can explain any miss
 	Limit     string         `json:"limit,omitempty"` // see result.Bottleneck.Text
 	Valid     bool           `json:"valid"`
 	Reasons   []string       `json:"reasons,omitempty"`
@@ -464,8 +468,8 @@ func (s *search) record(partial bool) *SearchRecord {
 	}
 	if busy {
 		r.Verdict = Busy
-		r.Notes = append(r.Notes, fmt.Sprintf("other processes disturbed the runs that missed the objectives at %s/s, so "+
-			"the cluster may do more; repeat the search when they are done", result.Count(s.missed)))
+		r.Notes = append(r.Notes, fmt.Sprintf("other processes or long pauses disturbed the runs that missed the objectives "+
+			"at %s/s, so the cluster may do more; repeat the search when the machine is quiet", result.Count(s.missed)))
 		if r.Missed <= r.Best {
 			r.Missed = 0
 		}

@@ -229,8 +229,8 @@ func TestSearchOnABusyMachine(t *testing.T) {
 		r, err := try[*SearchRecord](t, p, config, func(ctx context.Context, config bench.Config) (*result.Result, error) {
 			r, err := s.run(ctx, config)
 			if n++; n >= c.from && n < c.to {
-				r.Latency.Response.P99, r.Validity.Busy = 1e9, true
-				r.Validity.Add(reason.MachineBusy.New("the machine was busy"))
+				r.Latency.Response.P99 = 1e9
+				r.Validity.Add([]reason.Code{reason.MachinePaused, reason.MachineBusy}[n%2].New("disturbed"))
 			}
 			return r, err
 		})
@@ -300,4 +300,19 @@ func TestSearchKeepsACleanPass(t *testing.T) {
 		t.Fatalf("%+v, %v", r, err)
 	}
 	shows(t, r, "1 of 3", "4 repeated")
+}
+
+// TestSearchOfSizeOnABusyMachine checks that other programs are not blamed for a figure that they cannot change.
+func TestSearchOfSizeOnABusyMachine(t *testing.T) {
+	s := newLoaded(1e4)
+	p, config := searched(t, "wal_bytes<10")
+	r, err := try[*SearchRecord](t, p, config, func(ctx context.Context, config bench.Config) (*result.Result, error) {
+		r, err := s.run(ctx, config)
+		r.Cost.WALBytes = 100
+		r.Validity.Add(reason.MachineBusy.New("busy"))
+		return r, err
+	})
+	if err != nil || r.Verdict != None {
+		t.Errorf("%+v, %v", r, err)
+	}
 }

@@ -269,18 +269,18 @@ func keepOld(file string, log func(string, ...any)) error {
 func customBuild() string { return "via " + env.Build() }
 
 // outdated says why the recorded run r cannot stand for p. It returns "" if it can. This build's safety violations are
-// kept, because a repetition could hide them. So are its failed loads, unless other programs were using the machine.
+// kept, because a repetition could hide them. So are its failed loads, unless the machine may have caused them.
 func (s *Sweep) outdated(ctx context.Context, p *Point, r *result.Result) string {
 	_, commit, _ := env.Version()
 	own := r.Env.Build != "" && r.Env.Build == env.Build() && r.Env.Commit == commit
-	switch {
+	switch j := r.Judge(); {
 	case !own && r.Env.Build != customBuild():
 		return "another build measured it"
 	case !slices.Equal(r.Programs, p.Config.Programs(ctx)):
 		return "the node program, the adapter or the server has changed"
 	case r.Violates():
 		return ""
-	case !s.WholeRounds && (r.Validity.Busy || r.Judge().Retry):
+	case !s.WholeRounds && (j.Busy || j.Retry):
 		return "the machine disturbed that run"
 	case s.SameSeed && r.Seed != p.Config.Load.Seed:
 		return "it has another seed"

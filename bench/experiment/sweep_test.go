@@ -136,10 +136,13 @@ func TestResumeReplaces(t *testing.T) {
 		change func(*result.Result)
 		again  bool
 	}{
-		"valid":         {func(*result.Result) {}, false},
-		"overloaded":    {func(r *result.Result) { r.Validity.Add(reason.RateNotSustained.New("behind")) }, false},
-		"busy":          {func(r *result.Result) { r.Validity.Add(reason.MachineBusy.New("busy")) }, true},
-		"late":          {func(r *result.Result) { r.Validity.Add(reason.GeneratorLate.New("generator late")) }, true},
+		"valid":      {func(*result.Result) {}, false},
+		"overloaded": {func(r *result.Result) { r.Validity.Add(reason.RateNotSustained.New("behind")) }, false},
+		"busy":       {func(r *result.Result) { r.Validity.Add(reason.MachineBusy.New("busy")) }, true},
+		"late":       {func(r *result.Result) { r.Validity.Add(reason.GeneratorLate.New("generator late")) }, true},
+		"behind after a pause": {func(r *result.Result) {
+			r.Validity.Add(reason.RateNotSustained.New("behind"), reason.MachinePaused.New("paused"))
+		}, true},
 		"other build":   {func(r *result.Result) { r.Env.Build = "other" }, true},
 		"other commit":  {func(r *result.Result) { r.Env.Commit = "other" }, true},
 		"unknown build": {func(r *result.Result) { r.Env.Build = "" }, true},

@@ -151,7 +151,7 @@ func (r *Result) late(l Limits) reason.Reason {
 	for _, g := range r.Generators { // one late process must not be hidden by the others
 		own = max(own, g.OwnLag)
 	}
-	own -= int64(r.pauseDelay(99, 0)) // a generator that is never late has this much
+	own -= int64(r.pauseDelay(99, 0)) // the pauses delay even a punctual generator by this much
 	if own <= int64(l.OwnLag) || float64(own) <= l.OwnLagShare*float64(response) {
 		return reason.Reason{}
 	}

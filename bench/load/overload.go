@@ -19,7 +19,8 @@ func (r *Result) Overload(faults []Stall) []reason.Reason {
 	for _, b := range c.Bursts {
 		faults = append(slices.Clip(faults), Stall{int64(b.At), int64(b.At + b.For)})
 	}
-	if r.backlogGrowth(faults) <= max(0.1*c.Rate, 0.05*float64(r.Response.TotalCount())) {
+	growth, share := r.backlogGrowth(faults)
+	if growth <= max(0.1*c.Rate, 0.05*share*float64(r.Response.TotalCount())) {
 		return nil
 	}
 	return []reason.Reason{reason.RateNotSustained.New("the rate was not sustained: when measurement ended, %d operations "+
@@ -29,7 +30,9 @@ func (r *Result) Overload(faults []Stall) []reason.Reason {
 
 // backlogGrowth returns the final backlog, less its gain during the faults and the operations that were in flight after a
 // tenth of the window. A distant cluster always has a round trip's worth of the rate in flight, even if it keeps up.
-func (r *Result) backlogGrowth(faults []Stall) float64 {
+// share is the part of the window in which the backlog had no such excuse.
+func (r *Result) backlogGrowth(faults []Stall) (growth, share float64) {
+	share = 1
 	var early, excused, previous float64
 	for _, i := range r.Intervals {
 		end := i.Start + i.Length
@@ -43,10 +46,11 @@ func (r *Result) backlogGrowth(faults []Stall) float64 {
 		for _, f := range faults {
 			if f.Begin < end && f.End > i.Start {
 				excused += backlog - previous
+				share -= float64(i.Length) / float64(r.Window)
 				break
 			}
 		}
 		previous = backlog
 	}
-	return float64(r.BacklogEnd) - early - max(excused, 0)
+	return float64(r.BacklogEnd) - early - max(excused, 0), share
 }

@@ -35,7 +35,8 @@ func (r *Result) pauseDelay(percentile, inflight float64) time.Duration {
 }
 
 // paused returns a reason to reject the run if long pauses took enough of it to reach the p99 of an open loop. Short
-// pauses are a property of the machine, which a repetition would have too.
+// pauses are a property of the machine, which a repetition would have too. Pauses that are far shorter than the slowest
+// operation give no reason either, because it would excuse the system's own stall.
 func (r *Result) paused() reason.Reason {
 	var total, longest time.Duration
 	for _, length := range r.Pauses {
@@ -44,7 +45,7 @@ func (r *Result) paused() reason.Reason {
 			longest = max(longest, length)
 		}
 	}
-	if total <= r.Window/100 {
+	if total <= r.Window/100 || int64(longest) < r.Response.Max()/3 {
 		return reason.Reason{}
 	}
 	return reason.MachinePaused.New("the machine paused for up to %v, and such long pauses took %.1f%% of the run; "+

@@ -382,7 +382,7 @@ func checkFormats(t *testing.T, r *result.Result) {
 		}
 		page = append(page, fmt.Sprintln(name, d(l.P50), d(l.P90), d(l.P99), d(l.P999), d(l.Max), d(l.Mean), n(uint64(l.Count))))
 		for unit, v := range map[string]int64{"p50": l.P50, "p90": l.P90, "p99": l.P99, "p999": l.P999, "max": l.Max} {
-			lines = append(lines, fmt.Sprintf("%g %s-%s-ns", float64(v), name, unit))
+			lines = append(lines, fmt.Sprintf("%g %s-%s-ns", float64(min(v, max(p.Window, r.Latency.Response.Max))), name, unit))
 		}
 		shows("hgrm of "+name, func(w io.Writer) error { return report.Hgrm(w, r, name) },
 			fmt.Sprintf("Max = %.3f, Total count = %d]", float64(acked.Max)/1e6, acked.Count))

@@ -148,6 +148,9 @@ func (r *Result) benchValues() []benchValue {
 			name string
 			v    int64
 		}{{"p50", l.P50}, {"p90", l.P90}, {"p99", l.P99}, {"p999", l.P999}, {"max", l.Max}} {
+			if q.v == NoAnswer { // benchstat needs a number that ranks last, and that it can average
+				q.v = max(p.Window, r.Latency.Response.Max)
+			}
 			add(float64(q.v), name+"-"+q.name+"-ns")
 		}
 	}

@@ -12,8 +12,11 @@ type Judgement struct {
 	// makes them worse. With BySystem the run counts against the system, and with BySetup it shows nothing.
 	Cause Cause
 	Why   reason.Reason // the first reason with that cause
-	// Disturbed is true if the machine affected the figures. With BySystem, other programs may explain the failure.
+	// Disturbed is true if the machine affected the figures. With BySystem, it may explain the failure.
 	Disturbed bool
+	// Busy is true if other programs or a long pause took the machine from the run. Unlike a late generator, that is never
+	// a consequence of an overload, so it can explain a failure.
+	Busy bool
 	// Retry is true if a repetition may replace the run, because that cannot hide a failure of the system.
 	Retry bool
 }
@@ -23,6 +26,9 @@ func (j Judgement) Usable() bool { return j.Cause == "" || j.Cause == ByMachine 
 
 // severity orders the causes, so that a disturbance never hides a failure.
 var severity = []Cause{"", ByMachine, BySetup, BySystem}
+
+// busyCodes lists the reasons that set Judgement.Busy.
+var busyCodes = []reason.Code{reason.MachineBusy, reason.CPUStolen, reason.MachinePaused}
 
 // Judge says whether the given figures of the run can be used. Without any, it judges the run as a whole. It is the only
 // function that decides this, so that all commands agree.
@@ -40,7 +46,9 @@ func (r *Result) Judge(figures ...Metric) (j Judgement) {
 	case r.Partial: // the interruption may have caused the other reasons
 		return Judgement{Cause: BySetup, Why: reason.Other.New("the run was interrupted")}
 	}
+	j.Busy = r.Validity.Busy
 	for _, why := range r.Validity.All() {
+		j.Busy = j.Busy || slices.Contains(busyCodes, why.Code)
 		if len(figures) == 0 || slices.ContainsFunc(figures, func(m Metric) bool { return m.dependsOn(why.Code) }) {
 			weigh(causeOf(why.Code), why)
 		}
@@ -51,7 +59,7 @@ func (r *Result) Judge(figures ...Metric) (j Judgement) {
 		}
 	}
 	if j.Cause == BySystem {
-		j.Disturbed = r.Validity.Busy // an overload delays the generator too, so a late generator explains nothing
+		j.Disturbed = j.Disturbed && j.Busy
 	}
 	troubled := len(r.Faults) > 0 || r.Unanswered("response") > 0
 	j.Retry = j.Cause == ByMachine && (r.Injected() || !troubled)

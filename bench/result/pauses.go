@@ -55,7 +55,7 @@ func (r *Result) pausedPercentiles() string {
 			parts = append(parts, Duration(min(delay, latency))+" of "+name)
 		}
 	}
-	p, l := r.Pauses, r.Latency.Response
+	p, l := r.Pauses, r.Ranked("response")
 	add("p50", p.DelayP50, l.P50)
 	add("p90", p.DelayP90, l.P90)
 	add("p99", p.DelayP99, l.P99)

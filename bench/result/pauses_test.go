@@ -37,11 +37,12 @@ func TestMachinePauses(t *testing.T) {
 		code                reason.Code
 		tail, words         string
 	}{
-		"a quota":     {8 * milli, 100 * milli, 7 * milli, 100, "", LimitMachinePauses, "about 6.3"},
-		"none seen":   {8 * milli, 100 * milli, 0, 0, reason.GeneratorLate, LimitGenerator, ""},
-		"too short":   {30 * milli, 100 * milli, 5 * milli, 100, reason.GeneratorLate, LimitGenerator, "under a third"},
-		"too few":     {8 * milli, 100 * milli, 8 * milli, 5, reason.GeneratorLate, LimitGenerator, "ms of p99.9"},
-		"a long halt": {2 * time.Second, time.Hour, 2 * time.Second, 1, reason.MachinePaused, LimitMachinePauses, "of p90"},
+		"a quota":        {8 * milli, 100 * milli, 7 * milli, 100, "", LimitMachinePauses, "about 6.3"},
+		"none seen":      {8 * milli, 100 * milli, 0, 0, reason.GeneratorLate, LimitGenerator, ""},
+		"too short":      {30 * milli, 100 * milli, 5 * milli, 100, reason.GeneratorLate, LimitGenerator, "under a third"},
+		"too few":        {8 * milli, 100 * milli, 8 * milli, 5, reason.GeneratorLate, LimitGenerator, "ms of p99.9"},
+		"a longer stall": {3 * time.Second, time.Hour, 101 * milli, 1, reason.GeneratorLate, LimitGenerator, "under a third"},
+		"a long halt":    {2 * time.Second, time.Hour, 2 * time.Second, 1, reason.MachinePaused, LimitMachinePauses, "of p90"},
 	} {
 		l := haltingLoad(c.halt, c.period)
 		l.Pauses = slices.Repeat([]time.Duration{c.pause}, c.pauses)
@@ -58,6 +59,21 @@ func TestMachinePauses(t *testing.T) {
 		if r.Latency.Response.Max < int64(c.halt) {
 			t.Errorf("%s: the latencies lack the pauses: %+v", name, r.Latency.Response)
 		}
+	}
+}
+
+// TestPausesExplainNoLostOperation checks that a pause neither accounts for nor excuses a percentile without an answer.
+func TestPausesExplainNoLostOperation(t *testing.T) {
+	l := haltingLoad(300*time.Millisecond, time.Hour)
+	l.Pauses = []time.Duration{300 * time.Millisecond}
+	l.Unknown = 500
+	r := New(l, load.Limits{})
+	slo, err := ParseSLO("p99<1s")
+	if err != nil || r.Check([]SLO{slo}) || r.Excuses(r.SLOs[0]) {
+		t.Errorf("%+v, %v", r.SLOs, err)
+	}
+	if words := r.pauseWords() + strings.Join(r.Validity.Notes, "\n"); strings.Contains(words, "of p99") {
+		t.Error(words)
 	}
 }
 

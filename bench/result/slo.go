@@ -115,6 +115,8 @@ func (r *Result) Check(slos []SLO) (met bool) {
 func (r *Result) Excuses(s SLO) bool {
 	figure := Metric{Unit: PerSecond} // a count of operations follows the rate
 	switch m := s.metric; {
+	case s.Value == float64(NoAnswer): // a disturbance only delays the answers
+		return false
 	case s.Unmeasured != "" && r.latencyFor(s).Count > 0: // too few samples
 	case s.Unmeasured != "" || m.Unit == Size && !strings.HasSuffix(m.Name, "_per_s"):
 		return false

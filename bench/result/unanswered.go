@@ -51,7 +51,7 @@ func (r *Result) Ranked(series string) Latency {
 	return r.LatencyOf(series).Rank(histograms[series], r.Unanswered(series))
 }
 
-// Rank returns the summary of l's operations and of unanswered more, which each took NoAnswer. h is the distribution that
+// Rank adds the given number of unanswered operations to the summary l. Each took NoAnswer. h is the distribution that
 // l summarizes. If h is empty, a percentile that falls among the answered operations keeps its value.
 func (l Latency) Rank(h Histogram, unanswered int64) Latency {
 	if unanswered <= 0 {
@@ -78,7 +78,7 @@ func answeredQuantile(q float64, answered, unanswered int64) float64 {
 	return of
 }
 
-// quantile returns the percentile q of the operations in h, which may be nil, and of unanswered more.
+// quantile returns the percentile q of the operations in h, which may be nil, together with the unanswered ones.
 func quantile(h *hdrhistogram.Histogram, q float64, unanswered int64) int64 {
 	if h == nil {
 		return NoAnswer

@@ -64,6 +64,10 @@ func disruptions(r *result.Result) (all []load.Stall) {
 				end = max(f.Healed, r.Faults[i+1].At)
 			}
 		}
+		leftForGood := f.Kind == result.Observed && !isStall(f) && f.Healed == result.Never
+		if leftForGood && served != result.Never {
+			end = served // the remaining nodes must sustain the rate
+		}
 		all = append(all, load.Stall{Begin: f.At, End: end})
 	}
 	return all

@@ -56,12 +56,15 @@ func TestFaultExcusesOnlyItsOwnBacklog(t *testing.T) {
 	}{
 		"a short fault":      {overload, []result.Fault{{At: 2e9, Healed: 2.1e9}}, true},
 		"a long fault":       {overload, []result.Fault{{At: 1e9, Healed: 5e9}}, true},
+		"a small deficit":    {[]uint64{100, 200, 300, 400, 500, 600}, []result.Fault{{At: 1e9, Healed: 5e9}}, true},
+		"a node stays down":  {overload, []result.Fault{{Kind: result.Observed, Nodes: []int{3}, Healed: result.Never}}, true},
 		"stalls add up":      {[]uint64{0, 1000, 1000, 2000, 2000, 2000}, []result.Fault{stall(1e9), stall(3e9)}, true},
 		"a late stall":       {[]uint64{0, 1000, 0, 0, 0, 1000}, []result.Fault{stall(1e9), stall(5e9)}, false},
 		"catching up":        {[]uint64{0, 1000, 2000, 1800, 1600, 1400}, []result.Fault{{At: 1e9, Healed: 3e9}}, false},
 		"never served again": {[]uint64{0, 0, 0, 1000, 2000, 3000}, []result.Fault{{At: 3e9, Healed: 4e9, Outage: result.Never}}, false},
 	} {
 		l := &load.Result{Config: load.Config{Rate: 1000}, Window: 6 * time.Second, Response: load.NewHistogram()}
+		l.Response.RecordValues(1e6, 6000)
 		for i, n := range c.backlog {
 			l.Intervals = append(l.Intervals, load.Interval{Start: int64(i) * 1e9, Length: 1e9, Waiting: n})
 			l.BacklogEnd = n
