@@ -122,7 +122,10 @@ func (st Status) Case(s Situation) Case {
 	default:
 		c.Verdict = doubt.Damaged
 	}
-	if st.DamagedPeers > 0 && NeedsAll(len(s.Members)-st.DamagedPeers-st.PendingPeers, st.HealQuorum) {
+	inForce := len(s.Members) - st.PendingPeers
+	stillAlone := st.PendingPeers > 0 && inForce == 1 // the addition needs this node's vote
+	tooFewIntact := st.DamagedPeers > 0 && NeedsAll(inForce-st.DamagedPeers, st.HealQuorum)
+	if stillAlone || tooFewIntact {
 		c.Cause = Stuck
 	}
 	return c
