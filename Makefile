@@ -106,7 +106,7 @@ UNCACHED := -count 1
 test quick: UNCACHED :=
 
 # These packages take the longest, so they start first.
-SLOWEST := ./engine ./cmd/paxbench ./engine/client
+SLOWEST := ./cmd/paxbench ./engine/client ./engine/internal/test/...
 
 test: ## all tests but the long ones, unless their result is cached (TESTFLAGS=-count=1 runs all, -v names each)
 	$(call gotest,-p 4 -parallel 4 $(SLOWEST) ./...)
@@ -120,14 +120,14 @@ LONG_TESTS = $(shell awk -F '[ ()]' '/^func /{name=$$2} /testlong\.(Only|Enabled
 LONG_PACKAGES = $(filter $(shell $(GO) list $(or $(PACKAGES),./...)),$(shell $(GO) list ./cmd/paxbench $(sort $(dir $(LONG_FILES)))))
 
 long: export TEST_LONG := 1
-long: ## the long tests: exhaustive searches, long fault scenarios, and upgrades from the releases; needs the repository's history (PACKAGES=./engine for some)
+long: ## the long tests: exhaustive searches, long fault scenarios, and upgrades from the releases; needs the repository's history (PACKAGES=./engine/... for some)
 	$(call gotest,-p 2 -parallel 3 -run '^($(LONG_TESTS))$$' \
 	  $(or $(LONG_PACKAGES),$(error found no long test in '$(PACKAGES)'; name packages like ./engine)))
 
 # The tests of these packages run in one goroutine and without a clock, so repeating them shows nothing new.
 SEQUENTIAL := /engine/(paxos|sim)(/|$$)
 
-stress: ## repeat the tests that use goroutines or processes beside a CPU hog, and print their failure rates (COUNT=10, PACKAGES=./engine, RUN=regexp, TEST_LONG=1)
+stress: ## repeat the tests that use goroutines or processes beside a CPU hog, and print their failure rates (COUNT=10, PACKAGES=./engine/..., RUN=regexp, TEST_LONG=1)
 	$(call gotest,-p 4 -parallel 4 -count $(COUNT) -timeout $(COUNT)0m -run '$(value RUN)' \
 	  $(or $(PACKAGES),$(SLOWEST) $$($(GO) list ./... | grep -vE '$(SEQUENTIAL)')),-stress $$PPID)
 
@@ -140,7 +140,7 @@ compat: ## compare the API, commands, flags, JSON fields and metrics with the re
 check: ## everything that a change must pass; .ci/run has the list
 	@.ci/run
 
-race: ## all tests under the race detector (PACKAGES=./engine for some)
+race: ## all tests under the race detector (PACKAGES=./engine/... for some)
 	$(call gotest,-race $(or $(PACKAGES),./...))
 
 invariants: ## tests of the library with released buffers poisoned and the costly checks on
@@ -227,7 +227,7 @@ search: ## random inputs to the core alone, in all modes, with new seeds for FOR
 mutants: ## 100 random one-line mistakes, and the test that notices each; an hour or two (SEED=n, ONLY=regexp of file:line)
 	ulimit -d 6000000 || true; $(GO) test -count 1 -timeout 0 -v ./internal/test/mutate -args -seed $(or $(SEED),1) -only '$(ONLY)' \
 	  -draw engine/paxos=40,engine/internal/replica=20,engine/internal/apply=20,engine/internal/commit=10,engine/internal/forward=10 \
-	  -then 'engine/sim engine/sim/explore engine engine/enginetest engine/kv/... engine/client'
+	  -then 'engine/sim engine/sim/explore engine engine/internal/test/... engine/enginetest engine/kv/... engine/client'
 
 clauses: ## each clause of each && and || dropped in turn (PACKAGES='engine/paxos engine/wal', THEN=more packages to test, ONLY=regexp of file:line, BUDGET=2s of tests for each)
 	ulimit -d 6000000 || true; $(GO) test -count 1 -timeout 0 -v ./internal/test/mutate -args -only '$(ONLY)' \

@@ -24,7 +24,7 @@ type floor struct {
 // floors lists the floors from the top down, as docs/internals/architecture.md draws them. A package imports only its
 // own floor and lower ones.
 var floors = []floor{
-	{"test", []string{"internal/test"}},
+	{"test", []string{"internal/test", "engine/internal/test"}},
 	{"programs", []string{"cmd", "examples", "deploy"}},
 	{"bench", []string{"bench", "internal/bench"}},
 	{"ops", []string{"internal/ops"}},
@@ -44,6 +44,7 @@ var floors = []floor{
 // stages orders the engine's duties and stages from the top down. Each imports only those of later rows, and the other
 // packages of its floor import none. To call upward, a stage declares an interface that package engine implements.
 var stages = [][]string{
+	in("engine/internal", "inspect"),
 	in("engine/internal", "addrbook", "certwatch", "checkup", "cpulimit", "handover", "headroom", "join", "monitor", "scrub",
 		"timewatch"),
 	in("engine/internal", "admission", "duty", "measure"),
@@ -73,6 +74,8 @@ var bans = []struct {
 		"other projects implement its interfaces, and must not link ours"},
 	{[]string{"internal/test/testcluster"}, []string{"bench", "internal/bench", "internal/ops"},
 		"engine/enginetest links it into users' tests"},
+	{in("engine", "kv", "typed", "prom", "workload", "history", "enginetest", "sim"), in("engine/internal", "inspect"),
+		"only tests may look inside a node"},
 	{[]string{"examples"}, []string{"internal"},
 		"users copy the examples"},
 }

@@ -2,19 +2,20 @@
 
 package engine
 
-// These tests are excluded from race builds, because the race detector makes sync.Pool drop items on purpose.
-
 import (
 	"context"
 	"math"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/test/testalloc"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
+
+// These tests are excluded from race builds, because the race detector makes sync.Pool drop items on purpose.
 
 // done is a reusable Completion.
 type done chan wire.Status
@@ -23,7 +24,7 @@ func (d done) Complete(r *Result) { d <- r.Status }
 
 // steady configures a node to keep only a short log, so that the log's buffers return to their pools during the test.
 func steady(c *Config) {
-	c.NewStateMachine = func(wire.GroupID) StateMachine { return &null{} }
+	c.NewStateMachine = fake.NewNull
 	c.SnapshotBytes, c.RetainBytes, c.SegmentBytes = 2<<20, 1<<20, 4<<20
 	c.Fsync = wal.Policy{Mode: wal.Never} // the test does not measure the disk
 }
@@ -52,8 +53,8 @@ const allocsMax = 0.5
 // TestProposeAllocs checks that the path from ProposeBlock to the reply does not allocate in steady state.
 func TestProposeAllocs(t *testing.T) {
 	c := newCluster(t, 1, false, steady)
-	g := c.leader().Group(1)
-	id := c.openSession()
+	g := c.Leader().Group(1)
+	id := c.OpenSession()
 	first := wire.Seq(1)
 	d := make(done, 1)
 	per := mallocsPer(1000, func() {
@@ -98,9 +99,9 @@ func TestClientAllocs(t *testing.T) {
 		steady(c)
 		c.ElectionTicks = 250 // the client below cannot follow a new leader
 	})
-	id := c.openSession()
+	id := c.OpenSession()
 	r := &replies{t, make(chan struct{}, 1)}
-	conn, err := transport.DialClient(context.Background(), c.leader().Addr().String(),
+	conn, err := transport.DialClient(context.Background(), c.Leader().Addr().String(),
 		transport.ClientConfig{Cluster: 77},
 		func(*transport.ClientConn) transport.ClientHandler { return r })
 	if err != nil {
@@ -137,7 +138,7 @@ func (d *countdown) CommandDone(r *CommandResult) {
 // TestGoQueryAllocs checks that GoQuery and GoBarrier do not allocate in steady state.
 func TestGoQueryAllocs(t *testing.T) {
 	c := newCluster(t, 1, false, steady)
-	g := c.leader().Group(1)
+	g := c.Leader().Group(1)
 	req := make([]byte, 16)
 	last := countdown{done: make(chan struct{}, 1)}
 	per := mallocsPer(1000, func() {
@@ -161,7 +162,7 @@ func TestGoQueryAllocs(t *testing.T) {
 // TestGoAllocs checks that Group.Go does not allocate in steady state.
 func TestGoAllocs(t *testing.T) {
 	c := newCluster(t, 1, false, steady)
-	g := c.leader().Group(1)
+	g := c.Leader().Group(1)
 	cmd := make([]byte, 16)
 	last := countdown{done: make(chan struct{}, 1)}
 	per := mallocsPer(1000, func() {

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/atomic"
 
 	"github.com/paxbench/paxbench/engine/internal/measure"
+	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -30,11 +31,11 @@ func BenchmarkProposeBlock(b *testing.B) {
 		name := fmt.Sprintf("nodes=%d/tcp=%v/commands=%d/outstanding=%d", bc.nodes, bc.tcp, bc.commands, bc.outstanding)
 		b.Run(name, func(b *testing.B) {
 			c := newCluster(b, bc.nodes, bc.tcp, func(c *Config) {
-				c.NewStateMachine = func(wire.GroupID) StateMachine { return &null{} }
+				c.NewStateMachine = fake.NewNull
 				c.SegmentBytes, c.Tick, c.ElectionTicks = 0, 10*time.Millisecond, 30
 			})
-			g := c.leader().Group(1)
-			id := c.openSession()
+			g := c.Leader().Group(1)
+			id := c.OpenSession()
 			latency := new(measure.Histogram)
 			type slot struct {
 				sent int64
@@ -89,7 +90,7 @@ func BenchmarkDo(b *testing.B) {
 		for _, load := range []struct{ size, callers int }{{16, 1}, {16, 8}, {16, 1024}, {16 << 10, 256}, {1 << 20, 16}} {
 			b.Run(fmt.Sprintf("rtt=%v/size=%d/callers=%d", trip, load.size, load.callers), func(b *testing.B) {
 				c := newCluster(b, 3, true, func(c *Config) {
-					withNull(c)
+					c.NewStateMachine = fake.NewNull
 					c.SegmentBytes, c.Tick, c.ElectionTicks, c.Prefer = 0, 0, 200, 1
 					c.PeerAddrs = map[wire.NodeID]string{}
 					for id, addr := range c.Members {
@@ -99,11 +100,11 @@ func BenchmarkDo(b *testing.B) {
 					}
 				})
 				leader, follower := c.Nodes[1].Group(1), c.Nodes[2].Group(1)
-				eventually(b, "node 1 leads", func() bool { return follower.Status().Leader == 1 })
+				testcluster.Eventually(b, "node 1 leads", func() bool { return follower.Status().Leader == 1 })
 				run := func(name string, callers int, call func(context.Context, []byte) ([]byte, error)) {
 					cmd := make([]byte, load.size)
 					each := func(b *testing.B, calls int) {
-						inParallel(callers, func(int) {
+						fake.InParallel(callers, func(int) {
 							for range calls {
 								if _, err := call(b.Context(), cmd); err != nil {
 									b.Error(err)
@@ -145,7 +146,7 @@ func BenchmarkCatchUp(b *testing.B) {
 
 // noise is a state machine whose snapshots are random bytes.
 type noise struct {
-	null
+	fake.Null
 	size int64
 }
 
@@ -177,7 +178,10 @@ func catchUpShare(b *testing.B, snapshot bool, rate int, trip time.Duration) flo
 	})
 	defer c.Close()
 	leader := c.Nodes[1].Group(1)
-	eventually(b, "node 3 follows node 1", func() bool { s := c.Nodes[3].Group(1).Status(); return s.Leader == 1 && s.Applied > 0 })
+	testcluster.Eventually(b, "node 3 follows node 1", func() bool {
+		s := c.Nodes[3].Group(1).Status()
+		return s.Leader == 1 && s.Applied > 0
+	})
 	c.Stop(3)
 	writes := pieces
 	if snapshot {
@@ -202,7 +206,9 @@ func catchUpShare(b *testing.B, snapshot bool, rate int, trip time.Duration) flo
 		time.Sleep(5 * time.Millisecond)
 	}
 	took := time.Since(began)
-	eventually(b, "the node has caught up in the intended way", func() bool { return late.Metrics().SnapInstalls > 0 == snapshot })
+	testcluster.Eventually(b, "the node has caught up in the intended way", func() bool {
+		return late.Metrics().SnapInstalls > 0 == snapshot
+	})
 	return float64(pieces*len(piece)) / float64(rate) / took.Seconds()
 }
 
@@ -286,13 +292,13 @@ func BenchmarkGroups(b *testing.B) {
 	for _, n := range []int{1, 16, 256, 1024} {
 		b.Run(fmt.Sprint("groups=", n), func(b *testing.B) {
 			c := newCluster(b, 3, true, func(c *Config) {
-				c.NewStateMachine = func(wire.GroupID) StateMachine { return &null{} }
+				c.NewStateMachine = fake.NewNull
 				c.Groups, c.Prefer, c.SegmentBytes, c.Tick, c.ElectionTicks = n, 1, 0, 0, 0
 				c.Logger = slog.New(slog.DiscardHandler)
 			})
 			var groups []*Group
 			for id := range wire.GroupID(n) {
-				groups = append(groups, c.leaderOf(id+1).Group(id+1))
+				groups = append(groups, c.LeaderOf(id+1).Group(id+1))
 			}
 			totals := func() (slots, messages, cpu uint64) {
 				for _, node := range c.Nodes {

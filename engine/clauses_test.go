@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -19,6 +17,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/replica"
+	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
@@ -32,7 +31,7 @@ import (
 func stoppedNode(t *testing.T, size int) *Node {
 	c := newCluster(t, size, false, nil)
 	defer c.Close()
-	c.propose("a")
+	c.Propose("a")
 	return c.Nodes[1]
 }
 
@@ -53,39 +52,20 @@ func giveAdmission(t *testing.T, n *Node, stored identity.Stored) {
 	n.admission.AddGroup(admissionGroup{n.groups[0].loop, n.groups[0]})
 }
 
-// copiedHome is the content of a home file that shows its directory to be a copy.
-const copiedHome = "1\n"
-
-// TestOnlyASoleVoterIsOutgrown checks that an unknown voter stops only a leader that believes itself to be the only one.
-// Any other leader may just have missed a change.
-func TestOnlyASoleVoterIsOutgrown(t *testing.T) {
-	for _, size := range []int{1, 3} {
-		t.Run(fmt.Sprint(size), virtual(func(t *testing.T) {
-			c := newCluster(t, size, false, nil)
-			c.propose("a")
-			n := c.leader()
-			n.admission.Outgrown(9)
-			if time.Sleep(time.Second); errors.Is(n.Err(), ErrSecondCluster) != (size == 1) {
-				t.Errorf("the node's error is %v", n.Err())
-			}
-		}))
-	}
-}
-
 // TestNoClientWhileListening checks that a node that may be a second cluster answers no client before the members of the
 // first have had time to stop it. The client's writes would be lost.
 func TestNoClientWhileListening(t *testing.T) {
 	ln, began, opened := testcluster.Listen(t), time.Now(), make(chan *Node)
 	go func() {
 		n, err := Open(Config{Node: 1, Cluster: 7, Members: map[wire.NodeID]string{1: ln.Addr().String()}, Listener: ln,
-			Dir: t.TempDir(), Unattended: true, Bootstrap: true, SegmentBytes: 1 << 20, NewStateMachine: newTally,
-			Logger: testLogger(t)})
+			Dir: t.TempDir(), Unattended: true, Bootstrap: true, SegmentBytes: 1 << 20, NewStateMachine: fake.NewTally,
+			Logger: testcluster.Logger(t)})
 		if err != nil {
 			t.Error(err)
 		}
 		opened <- n
 	}()
-	eventually(t, "the node answers", func() bool {
+	testcluster.Eventually(t, "the node answers", func() bool {
 		c, err := client.DialNode(t.Context(), ln.Addr().String(), 7, 1)
 		if err == nil {
 			defer c.Close()
@@ -106,7 +86,8 @@ func TestNoClientWhileListening(t *testing.T) {
 func TestEitherRecoveryKeepsTheMarker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := stoppedNode(t, 1)
-		for s, stays := range map[admission.State]bool{admission.Intact: false, admission.TornTail: true, admission.VotesLost: true} {
+		for s, stays := range map[admission.State]bool{admission.Intact: false, admission.TornTail: true,
+			admission.VotesLost: true} {
 			n.admission.Loaded(s)
 			if (committer{n}).Recovering() != stays {
 				t.Errorf("state %v: the marker stays: %v", s, !stays)
@@ -115,34 +96,10 @@ func TestEitherRecoveryKeepsTheMarker(t *testing.T) {
 	})
 }
 
-// TestStartKnowsItsRecovery checks which kind of recovery a node is in when Open returns. If it were in none, the first
-// group to finish would clear the log's marker for all.
-func TestStartKnowsItsRecovery(t *testing.T) {
-	for mark, want := range map[string]admission.State{
-		"": admission.Intact, "unfinished write: torn": admission.TornTail, "a sector is gone": admission.VotesLost,
-	} {
-		t.Run(mark, virtual(func(t *testing.T) {
-			c := newCluster(t, 3, false, nil)
-			c.propose("a")
-			cfg := c.halt(1)
-			if c.Close(); mark != "" {
-				log, err := wal.Open(cfg.wal())
-				c.must(err)
-				c.must(log.Replay(func(*wire.Record) error { return nil }))
-				c.must(errors.Join(log.MarkSuspect(mark), log.Close()))
-			}
-			n := c.Start(1)
-			if got := n.admission.State(); got != want {
-				t.Errorf("state %v, want %v", got, want)
-			}
-		}))
-	}
-}
-
 // TestOnlyOpeningBlocksAreSalted checks that only a block that opens a session is replaced by a salted one. Any other would
 // lose its commands or its effect.
 func TestOnlyOpeningBlocksAreSalted(t *testing.T) {
-	for _, f := range []*wire.Buffer{encodeBlock(0, 0, 0, "a"), encodeBlock(9, 1, 0)} {
+	for _, f := range []*wire.Buffer{fake.EncodeBlock(0, 0, 0, "a"), fake.EncodeBlock(9, 1, 0)} {
 		if blk, _, err := wire.ParseBlock(f.Bytes()); err != nil || opensSession(blk) {
 			t.Errorf("block %x opens a session: %v", f.Bytes(), err)
 		}
@@ -183,7 +140,7 @@ func testMisplacedInputIsRefused(t *testing.T) {
 	for _, blk := range [][]byte{wire.AppendTime(nil, 1<<62), wire.AppendLevel(nil, 1),
 		wire.Directive{Kind: wire.DirectiveUUID, Value: wire.FoundingMin, Arg: 3}.Append(nil, 3),
 		wire.Directive{Kind: wire.DirectiveSaltedOpen}.Append(nil, 0)} {
-		err := c.leader().Group(1).ProposeBlock(wire.GetCopy(blk), CompletionFunc(func(*Result) {}))
+		err := c.Leader().Group(1).ProposeBlock(wire.GetCopy(blk), CompletionFunc(func(*Result) {}))
 		if !errors.Is(err, ErrInvalid) {
 			t.Errorf("block %x: %v", blk, err)
 		}
@@ -204,22 +161,6 @@ func testMisplacedInputIsRefused(t *testing.T) {
 	}
 }
 
-// TestSnapshotIsOfTheAppliedSlot checks that a request for the current state is not served from an earlier snapshot. A
-// backup would lack acknowledged writes.
-func TestSnapshotIsOfTheAppliedSlot(t *testing.T) { synctest.Test(t, testSnapshotIsOfTheAppliedSlot) }
-
-func testSnapshotIsOfTheAppliedSlot(t *testing.T) {
-	c := newCluster(t, 1, false, nil)
-	for range 2 {
-		c.propose("a")
-		g := c.leader().Group(1)
-		applied := g.Status().Applied
-		if s, err := g.Snapshot(t.Context()); err != nil || s.Slot < applied {
-			t.Errorf("a snapshot of slot %d after slot %d: %v", s.Slot, applied, err)
-		}
-	}
-}
-
 // TestRejoinIsNotOverridden checks the options that would let a node vote although it is told to rejoin.
 func TestRejoinIsNotOverridden(t *testing.T) {
 	for _, c := range []struct {
@@ -233,7 +174,7 @@ func TestRejoinIsNotOverridden(t *testing.T) {
 		{Config{Rejoin: true, Bootstrap: true}, false},
 		{Config{Rejoin: true, AcceptTornTail: true}, false},
 	} {
-		c.Node, c.Cluster, c.Dir, c.NewStateMachine = 1, 77, "dir", newTally
+		c.Node, c.Cluster, c.Dir, c.NewStateMachine = 1, 77, "dir", fake.NewTally
 		c.Members = map[wire.NodeID]string{1: "a:1", 2: "b:1", 3: "c:1"}
 		full := c.withDefaults()
 		if err := full.validate(); (err == nil) != c.valid || full.Unattended {
@@ -261,53 +202,6 @@ type handshaking struct{ transport.Transport }
 func (handshaking) Life() uint64 { return 1 }
 func (handshaking) Discard()     {}
 
-// invitationCounter is a transport that counts and drops the invitations to invitedDirectory.
-type invitationCounter struct {
-	transport.Transport
-	count *atomic.Int32
-}
-
-const invitedDirectory = 0xd1d1d1d1
-
-func (c invitationCounter) Send(to wire.NodeID, f *wire.Buffer) bool {
-	var m wire.Message
-	if wire.DecodeMessage(f, &m) != nil || m.Kind != wire.KindInvite || m.Round != invitedDirectory {
-		return c.Transport.Send(to, f)
-	}
-	c.count.Add(1)
-	f.Release()
-	return true
-}
-
-// TestWhoInvitesWhom checks that only the leader invites, and only a node that it serves and that has no votes to lose.
-func TestWhoInvitesWhom(t *testing.T) { synctest.Test(t, testWhoInvitesWhom) }
-
-func testWhoInvitesWhom(t *testing.T) {
-	var sent atomic.Int32
-	c := newCluster(t, 3, false, func(cfg *Config) {
-		cfg.Members, cfg.Join = maps.Clone(cfg.Members), cfg.Node == 4
-		cfg.Members[cfg.Node] = fmt.Sprint("node-", cfg.Node)
-		cfg.Transport = invitationCounter{cfg.Transport, &sent}
-	})
-	c.propose("a")
-	_, err := c.Open(4, true, nil)
-	c.must(err)
-	c.must(c.change(paxos.Change{Add: wire.Member{Node: 4, Addr: "node-4"}, ReadReplica: true}))
-	time.Sleep(time.Second)
-	leader := c.leader().c.Node
-	follower := leader%3 + 1
-	for _, x := range []struct {
-		from, to wire.NodeID
-		want     int32
-	}{{leader, 4, 1}, {follower, 4, 0}, {leader, 9, 0}, {leader, follower, 0}} {
-		c.Nodes[x.from].admission.Invite(x.to, invitedDirectory)
-		time.Sleep(time.Second)
-		if got := sent.Swap(0); got != x.want {
-			t.Errorf("%+v: %d invitations with node %d as the leader", x, got, leader)
-		}
-	}
-}
-
 // TestViewFollowsChanges checks what a membership change does to the handshake. Before one, no node may be told that it
 // was removed. After one, a copy must not start a recovery, which could never finish.
 func TestViewFollowsChanges(t *testing.T) { synctest.Test(t, testViewFollowsChanges) }
@@ -323,77 +217,11 @@ func testViewFollowsChanges(t *testing.T) {
 	}
 }
 
-// TestRemovedVoterStopsNoLeader checks that a sole voter survives the claim of a peer that has missed its own removal.
-func TestRemovedVoterStopsNoLeader(t *testing.T) { synctest.Test(t, testRemovedVoterStopsNoLeader) }
-
-func testRemovedVoterStopsNoLeader(t *testing.T) {
-	c := newCluster(t, 2, false, nil)
-	c.propose("a")
-	n := c.leader()
-	removed := 3 - n.c.Node
-	c.must(c.change(paxos.Change{Remove: removed}))
-	time.Sleep(time.Second)
-	for _, peer := range []wire.NodeID{removed, 9} {
-		n.admission.Outgrown(peer)
-		if time.Sleep(time.Second); errors.Is(n.Err(), ErrSecondCluster) != (peer == 9) {
-			t.Errorf("after the claim of node %d: %v", peer, n.Err())
-		}
-	}
-}
-
-// TestCopyKnowsItsRecovery is like TestStartKnowsItsRecovery, for a copied directory. If the node were in no recovery,
-// the directory would stop counting as a copy before it has its peers' votes.
-func TestCopyKnowsItsRecovery(t *testing.T) {
-	for _, mark := range []string{"", "a sector is gone"} {
-		t.Run(mark, func(t *testing.T) {
-			c := newCluster(t, 3, true, nil)
-			c.propose("a")
-			cfg := c.halt(1)
-			if c.Close(); mark != "" {
-				log, err := wal.Open(cfg.wal())
-				c.must(err)
-				c.must(log.Replay(func(*wire.Record) error { return nil }))
-				c.must(errors.Join(log.MarkSuspect(mark), log.Close()))
-			}
-			c.must(os.WriteFile(filepath.Join(cfg.Dir, homeFile), []byte(copiedHome), 0o600))
-			cfg.Listener = testcluster.Listen(t)
-			n, want := c.resume(cfg), admission.Intact
-			if mark != "" {
-				want = admission.VotesLost
-			} else if n.admission.Registry().Copied() { // false on a file system without creation times
-				want = admission.TornTail
-			}
-			if got := n.admission.State(); got != want {
-				t.Errorf("state %v, want %v", got, want)
-			}
-		})
-	}
-}
-
-// TestStartAfterRecoveryAsNewCluster checks that the new UUID in the log neither crashes a node that has no identity, nor
-// hides that the log has lost writes.
-func TestStartAfterRecoveryAsNewCluster(t *testing.T) {
-	c := newCluster(t, 1, true, func(*Config) {})
-	c.propose("a")
-	c.Close()
-	d, _ := c.refounded(1)
-	cfg := d.halt(1)
-	custom := cfg
-	custom.Transport = transport.NewLoopback(1).Node(1)
-	d.resume(custom)
-	d.Stop(1)
-	cfg.settings().NoteLogLength(1 << 30)
-	cfg.Listener = testcluster.Listen(t)
-	if n, err := Open(cfg); err == nil {
-		t.Errorf("the node starts on an outdated log, and closes with %v", n.Close())
-	}
-}
-
 // TestOlderBuildIsNotAdded checks that a node without the handshake is refused before it is added, because it could never
 // connect. Any other denial says nothing about the node's build.
 func TestOlderBuildIsNotAdded(t *testing.T) {
 	c := newCluster(t, 1, true, nil)
-	c.awaitUUID()
+	c.AwaitUUID()
 	n := c.Nodes[1]
 	check := func(cluster wire.ClusterID) error {
 		ln := testcluster.Listen(t)
@@ -401,12 +229,12 @@ func TestOlderBuildIsNotAdded(t *testing.T) {
 		cfg := n.c.tcp()
 		cfg.Self, cfg.Cluster, cfg.Listener, cfg.Peers = 2, cluster, ln, map[wire.NodeID]string{2: m.Addr}
 		older, err := transport.Listen(cfg)
-		c.must(err)
+		c.Must(err)
 		defer older.Close()
-		c.must(older.Serve(func(_ wire.NodeID, f *wire.Buffer) { f.Release() }))
+		c.Must(older.Serve(func(_ wire.NodeID, f *wire.Buffer) { f.Release() }))
 		return n.checkNewMember(m)
 	}
-	eventually(t, "the older build is refused", func() bool { return errors.Is(check(n.c.Cluster), ErrMembers) })
+	testcluster.Eventually(t, "the older build is refused", func() bool { return errors.Is(check(n.c.Cluster), ErrMembers) })
 	if err := check(n.c.Cluster + 1); err != nil {
 		t.Errorf("a node with another cluster ID: %v", err)
 	}
@@ -476,10 +304,10 @@ func TestForwardedChange(t *testing.T) { synctest.Test(t, testForwardedChange) }
 
 func testForwardedChange(t *testing.T) {
 	c := newCluster(t, 3, false, func(cfg *Config) { cfg.Transport = duplicating{cfg.Transport} })
-	c.propose("a")
+	c.Propose("a")
 	time.Sleep(time.Second)
-	leader := c.leader()
-	follower := c.followers(leader)[0]
+	leader := c.Leader()
+	follower := c.Followers(leader)[0]
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for n, want := range map[*Node]error{leader: ErrMembers, follower: ErrUnknown} {
@@ -505,9 +333,9 @@ func TestJobNeedsAPublishedEpoch(t *testing.T) { synctest.Test(t, testJobNeedsAP
 
 func testJobNeedsAPublishedEpoch(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
-	c.propose("a")
-	leader := c.leader()
-	g := standIn(t, c.followers(leader)[0]).groups[0]
+	c.Propose("a")
+	leader := c.Leader()
+	g := standIn(t, c.Followers(leader)[0]).groups[0]
 	g.requests = leader.Group(1).requests
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
@@ -537,10 +365,10 @@ func TestWhenABackupFails(t *testing.T) { synctest.Test(t, testWhenABackupFails)
 func testWhenABackupFails(t *testing.T) {
 	var refuses atomic.Bool
 	c := newCluster(t, 1, false, func(cfg *Config) {
-		cfg.NewStateMachine = func(g wire.GroupID) StateMachine { return snapshotRefuser{newTally(g), &refuses} }
+		cfg.NewStateMachine = func(g wire.GroupID) StateMachine { return snapshotRefuser{fake.NewTally(g), &refuses} }
 	})
-	c.propose("a")
-	g := c.leader().Group(1)
+	c.Propose("a")
+	g := c.Leader().Group(1)
 	wait := func() bool { time.Sleep(time.Millisecond); return true }
 	if _, err := g.snapshotOf(0, wait); err == nil {
 		t.Error("a snapshot is found before one is written")

@@ -55,7 +55,7 @@ func (c *Config) validateJoin() error {
 
 func (c *Config) joinConfig() join.Config {
 	return join.Config{
-		Cluster: c.Cluster, Groups: c.Groups, Self: wire.Member{Node: c.Node, Addr: c.Members[c.Node]},
+		Cluster: c.Cluster, Self: wire.Member{Node: c.Node, Addr: c.Members[c.Node]},
 		ReadReplica: c.JoinAsReplica, Via: c.JoinVia, PeerAddrs: c.PeerAddrs, TLS: c.TLS,
 	}
 }

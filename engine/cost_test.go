@@ -8,7 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -25,7 +27,7 @@ func (c *quiescentCluster) count(g wire.GroupID, fn func()) map[wire.Kind]int {
 // write submits a command to the leader of a group.
 func (c *quiescentCluster) write(g wire.GroupID) {
 	leader := c.nodes[c.nodes[0].n.Group(g).loop.Leader()-1].n.Group(g)
-	if err := leader.Go(nil, commandDone(func(r *CommandResult) {
+	if err := leader.Go(nil, fake.CommandDone(func(r *CommandResult) {
 		if r.Err != nil && !leader.node.down() {
 			c.t.Error(r.Err)
 		}
@@ -143,11 +145,11 @@ func testBlockedGroupsDelayNoOther(t *testing.T) {
 		}
 	})
 	n := c.Nodes[1]
-	eventually(t, "the node is ready", func() bool { return n.Ready() == nil })
-	eventually(t, "idle groups have no goroutines", func() bool { return runtime.NumGoroutine()-before < groups/2 })
+	testcluster.Eventually(t, "the node is ready", func() bool { return n.Ready() == nil })
+	testcluster.Eventually(t, "idle groups have no goroutines", func() bool { return runtime.NumGoroutine()-before < groups/2 })
 	for _, g := range n.groups[1:] {
 		blocked.Add(1)
-		if err := g.Go(nil, commandDone(func(*CommandResult) {})); err != nil {
+		if err := g.Go(nil, fake.CommandDone(func(*CommandResult) {})); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -167,7 +169,7 @@ func TestBusyLeaderKeepsItsTimeouts(t *testing.T) {
 	for _, g := range c.nodes[1].Groups() {
 		if g.Rests() && g.Status().Role == paxos.Leader {
 			led = append(led, g)
-			_ = g.Group().Go(nil, commandDone(func(*CommandResult) {}))
+			_ = g.Group().Go(nil, fake.CommandDone(func(*CommandResult) {}))
 		}
 	}
 	last := led[len(led)-1]

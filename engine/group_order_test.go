@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
@@ -119,7 +120,7 @@ func newSteppedLeader(t *testing.T) *steppedLeader {
 		Node: 1, Cluster: 1, Members: map[wire.NodeID]string{1: "a:1", 2: "b:1", 3: "c:1"}, Dir: t.TempDir(),
 		Bootstrap: true, FS: vfs.NewMem(), SegmentBytes: 64 << 10, Transport: s, Seed: 1, Lease: orderLease,
 		Tick: time.Millisecond, HeartbeatTicks: 1, ElectionTicks: 10, Window: 2,
-		NewStateMachine: func(wire.GroupID) StateMachine { return watchedQueries{newTally(1), s} },
+		NewStateMachine: func(wire.GroupID) StateMachine { return watchedQueries{fake.NewTally(1), s} },
 	}, DriverConfig{
 		Now: func() int64 { return s.clock }, Salt: func() uint64 { return 1 }, Core: func(*paxos.Config) {},
 		Event: func(wire.GroupID, paxos.Event) {}, Chosen: func(wire.GroupID, wire.Slot, wire.Ballot, wire.Batch) {},

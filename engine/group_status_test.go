@@ -8,36 +8,30 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/test/fake"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// gated returns a Config option that makes every Apply call wait for a value from tokens. Closing the channel unblocks
-// all calls.
 func gated(tokens chan struct{}) func(*Config) {
-	return func(c *Config) {
-		c.NewStateMachine = func(id wire.GroupID) StateMachine {
-			m := newTally(id).(*tally)
-			m.gate = func() { <-tokens }
-			return m
-		}
-	}
+	return func(c *Config) { c.NewStateMachine = fake.GatedTallies(tokens) }
 }
 
 // behind builds a backlog of count slots that are chosen but not applied, because the state machine is waiting to
 // receive from tokens. It returns the leader's group.
 func behind(t *testing.T, c *cluster, tokens chan struct{}, count int) *Group {
 	tokens <- struct{}{}
-	c.propose("first")
-	g := c.leader().Group(1)
-	eventually(t, "the leader proposes nothing of its own any more",
+	c.Propose("first")
+	g := c.Leader().Group(1)
+	testcluster.Eventually(t, "the leader proposes nothing of its own any more",
 		func() bool { return g.node.admission.Registry() == nil || g.applier.UUIDConfirmed() })
 	before := learned(g)
 	for i := range count {
-		if err := g.ProposeBlock(encodeBlock(0, 0, 0, fmt.Sprint(i)), CompletionFunc(func(*Result) {})); err != nil {
+		if err := g.ProposeBlock(fake.EncodeBlock(0, 0, 0, fmt.Sprint(i)), CompletionFunc(func(*Result) {})); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "it is chosen", func() bool { return learned(g) == before+i+1 })
+		testcluster.Eventually(t, "it is chosen", func() bool { return learned(g) == before+i+1 })
 	}
 	return g
 }
@@ -67,9 +61,10 @@ func testStatusOfASlowStateMachine(t *testing.T) {
 // it on the same directory and address.
 func TestCloseLeavesAStuckStateMachine(t *testing.T) {
 	tokens := make(chan struct{}, 1)
-	c := newCluster(t, 1, true, gated(tokens))
+	machine := fake.GatedTallies(tokens)
+	c := newCluster(t, 1, true, func(c *Config) { c.NewStateMachine = machine })
 	g := behind(t, c, tokens, 3)
-	eventually(t, "the state machine is stuck", func() bool { return g.Status().Busy == "StateMachine.Apply" })
+	testcluster.Eventually(t, "the state machine is stuck", func() bool { return g.Status().Busy == "StateMachine.Apply" })
 	before := learned(g)
 	proposed, asked := make(chan error, 1), make(chan error, 1)
 	go func() {
@@ -80,7 +75,7 @@ func TestCloseLeavesAStuckStateMachine(t *testing.T) {
 		_, err := g.QueryStale(context.Background(), []byte("x"))
 		asked <- err
 	}()
-	eventually(t, "the command is chosen", func() bool { return learned(g) == before+1 })
+	testcluster.Eventually(t, "the command is chosen", func() bool { return learned(g) == before+1 })
 	n := c.Nodes[1]
 	n.closeTimeout = 50 * time.Millisecond
 	if err := n.Close(); !errors.Is(err, ErrAbandoned) {
@@ -96,10 +91,9 @@ func TestCloseLeavesAStuckStateMachine(t *testing.T) {
 		t.Errorf("a closed node: %+v", s)
 	}
 	delete(c.Nodes, 1)
-	config := c.config
-	c.config = func(cfg *Config) { config(cfg); cfg.NewStateMachine = newTally }
+	machine = fake.NewTally
 	c.Start(1)
-	if got := c.propose("0"); got != "0:2" {
+	if got := c.Propose("0"); got != "0:2" {
 		t.Errorf("after the next start: %q", got)
 	}
 	close(tokens)
@@ -132,7 +126,9 @@ func testCloseDropsWhatIsFarBehind(t *testing.T) {
 	close(tokens)
 	delete(c.Nodes, 1)
 	c.Start(1)
-	eventually(t, "the next start executes them", func() bool { return c.Nodes[1].Group(1).Status().Commands == 101 })
+	testcluster.Eventually(t, "the next start executes them", func() bool {
+		return c.Nodes[1].Group(1).Status().Commands == 101
+	})
 }
 
 // blockingDone is a callback that breaks its contract by blocking.
@@ -150,21 +146,21 @@ func (d blockingDone) CommandDone(r *CommandResult) {
 // fails a pending read. If that callback hangs, Close must not wait for the reader for ever.
 func TestCloseLeavesAStuckCallback(t *testing.T) {
 	c := newCluster(t, 3, true, func(c *Config) { c.ElectionTicks = 250 })
-	c.propose("a")
-	n := c.leader()
-	peer, stuck := c.followers(n)[0], blockingDone{make(chan error), make(chan struct{})}
+	c.Propose("a")
+	n := c.Leader()
+	peer, stuck := c.Followers(n)[0], blockingDone{make(chan error), make(chan struct{})}
 	ballot := wire.NewBallot(n.Group(1).loop.Epoch().Counter()+1, peer.c.Node)
 	barrier := func(n *Node) {
 		if err := n.Group(1).GoBarrier(stuck); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for _, f := range c.followers(n) { // its loop refuses the barrier and hangs, so it confirms no more reads
+	for _, f := range c.Followers(n) { // its loop refuses the barrier and hangs, so it confirms no more reads
 		barrier(f)
 		<-stuck.entered
 	}
 	barrier(n)
-	eventually(t, "the read has a round", func() bool { return n.Group(1).loop.Waiting() == 0 })
+	testcluster.Eventually(t, "the read has a round", func() bool { return n.Group(1).loop.Waiting() == 0 })
 	m := wire.Message{Kind: wire.KindHeartbeat, Group: 1, From: peer.c.Node, Ballot: ballot}
 	peer.net.Send(n.c.Node, m.Encode(n.c.Cluster))
 	if err := <-stuck.entered; !errors.Is(err, ErrNotLeader) {

@@ -6,6 +6,9 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+
+	"github.com/paxbench/paxbench/engine/internal/test/fake"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
 )
 
 // stuckHandler is a log handler that blocks until gate is closed.
@@ -30,45 +33,45 @@ func (h stuckHandler) WithGroup(name string) slog.Handler {
 // TestLoggerThatBlocks checks that a node can start, lead, serve and close while its log handler is blocked.
 func TestLoggerThatBlocks(t *testing.T) {
 	gate := make(chan struct{})
-	var text lines
+	var text fake.Lines
 	c := newCluster(t, 3, true, func(c *Config) {
 		c.Logger = slog.New(stuckHandler{slog.NewTextHandler(&text, nil), gate})
 	})
-	c.propose("a")
-	c.equal(1) // wait for all nodes to catch up; a node that never took part cannot vote in the next election
-	old := c.leader()
+	c.Propose("a")
+	c.Equal(1) // wait for all nodes to catch up; a node that never took part cannot vote in the next election
+	old := c.Leader()
 	c.Stop(old.c.Node)
-	if got := c.propose("a"); got != "a:2" {
+	if got := c.Propose("a"); got != "a:2" {
 		t.Errorf("after a change of the leader: %q", got)
 	}
 	c.Close()
-	if n := text.with(""); n != 0 {
+	if n := text.With(""); n != 0 {
 		t.Errorf("%d lines got through", n)
 	}
 	close(gate)
-	eventually(t, "the lines are there when the logger goes on", func() bool { return text.with("leading") >= 2 })
+	testcluster.Eventually(t, "the lines are there when the logger goes on", func() bool { return text.With("leading") >= 2 })
 }
 
 // TestPatientLogger checks that lines keep their order and attributes, and that dropped lines are reported.
 func TestPatientLogger(t *testing.T) {
 	gate := make(chan struct{})
-	var text lines
+	var text fake.Lines
 	log := PatientLogger(slog.New(stuckHandler{slog.NewTextHandler(&text, nil), gate})).With("node", 7).WithGroup("g")
 	const more = 20
 	for i := range loggerLines + more {
 		log.Info(fmt.Sprintf("line-%d.", i), "i", i)
 	}
 	close(gate)
-	eventually(t, "the dropped lines are reported", func() bool { return text.with("lines are missing") == 1 })
+	testcluster.Eventually(t, "the dropped lines are reported", func() bool { return text.With("lines are missing") == 1 })
 	log.Info("last")
-	text.mu.Lock()
-	defer text.mu.Unlock()
-	for i, l := range text.text[:loggerLines] {
+	text.Mu.Lock()
+	defer text.Mu.Unlock()
+	for i, l := range text.Text[:loggerLines] {
 		if !strings.Contains(l, fmt.Sprintf("line-%d.", i)) || !strings.Contains(l, fmt.Sprintf("node=7 g.i=%d", i)) {
 			t.Fatalf("line %d: %s", i, l)
 		}
 	}
-	if last := text.text[len(text.text)-1]; !strings.Contains(last, "last") {
+	if last := text.Text[len(text.Text)-1]; !strings.Contains(last, "last") {
 		t.Errorf("a line is not written when Info returns: %s", last)
 	}
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,49 +14,154 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// TestProposeAndQuery checks, with one and three nodes and both transports, that every replica executes an acknowledged
-// command once and that a linearizable query sees it immediately.
-func TestProposeAndQuery(t *testing.T) {
-	for _, tcp := range []bool{false, true} {
-		for _, size := range []int{1, 3} {
-			t.Run(fmt.Sprintf("tcp=%v/nodes=%d", tcp, size), virtualUnless(tcp, func(t *testing.T) {
-				c := newCluster(t, size, tcp, nil)
-				ctx := context.Background()
-				g := c.leader().Group(1)
-				for i := range 20 {
-					cmd := fmt.Sprintf("cmd-%d", i)
-					result, err := g.Propose(ctx, []byte(cmd))
-					if err != nil || string(result) != cmd+":1" {
-						t.Fatalf("%q %v", result, err)
+// TestGroupsAreLedByAllNodes checks that leadership is balanced evenly across the nodes, at startup and after a node
+// restarts.
+func TestGroupsAreLedByAllNodes(t *testing.T) {
+	testlong.Slow(t)
+	synctest.Test(t, testGroupsAreLedByAllNodes)
+}
+
+func testGroupsAreLedByAllNodes(t *testing.T) {
+	const groups = 12
+	c := newCluster(t, 3, false, func(c *Config) { c.Groups, c.ElectionTicks = groups, 10 })
+	lead := func() map[wire.NodeID]int {
+		n := map[wire.NodeID]int{}
+		for id, node := range c.Nodes {
+			for _, g := range node.groups {
+				if g.statusNow(nil, "").Role == "leader" {
+					n[id]++
+				}
+			}
+		}
+		return n
+	}
+	even := func() bool { n := lead(); return n[1] == groups/3 && n[2] == groups/3 && n[3] == groups/3 }
+	testcluster.Eventually(t, "each leads a third", even)
+	c.Stop(2)
+	testcluster.Eventually(t, "the others lead all", func() bool { n := lead(); return n[1]+n[3] == groups })
+	c.Start(2)
+	testcluster.Eventually(t, "each leads a third again", even)
+}
+
+// Callers that give up must not delay the others, which would then time out too.
+func TestCancelledDoDelaysNoOtherCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const trip = 20 * time.Millisecond
+		c := newCluster(t, 3, false, nil)
+		c.Propose("a")
+		leader := c.Leader()
+		c.Net.SetFault(transport.Fault{DelayMin: trip / 2, DelayMax: trip / 2})
+		for i, n := range []*Node{leader, c.Followers(leader)[0]} {
+			g, latency := n.Group(1), time.Duration(i+1)*trip
+			testcluster.Eventually(t, "the level rises", sessionHost{runner{n}, g}.Fences)
+			_, err := g.Do(t.Context(), []byte("a"))
+			c.Must(err)
+			var calls sync.WaitGroup
+			for call := range 30 {
+				calls.Go(func() {
+					limit, want := latency*3/2, error(nil)
+					if call%10 == 5 {
+						limit, want = latency/4, context.DeadlineExceeded
 					}
-					if n, err := g.Query(ctx, []byte(cmd)); err != nil || string(n) != "1" {
-						t.Fatalf("query %q %v", n, err)
+					ctx, cancel := context.WithTimeout(t.Context(), limit)
+					defer cancel()
+					if _, err := g.Do(ctx, []byte("a")); !errors.Is(err, want) {
+						t.Errorf("call %d on node %d: %v", call, n.c.Node, err)
+					}
+				})
+				time.Sleep(latency / 10)
+			}
+			calls.Wait()
+		}
+	})
+}
+
+// TestCloseWhileClientsAsk checks that shutdown is safe while clients keep requesting operations that start background
+// goroutines.
+func TestCloseWhileClientsAsk(t *testing.T) {
+	testlong.Slow(t)
+	synctest.Test(t, testCloseWhileClientsAsk)
+}
+
+func testCloseWhileClientsAsk(t *testing.T) {
+	for range 20 {
+		c := newCluster(t, 1, false, nil)
+		c.Propose("a")
+		g := c.Leader().Group(1)
+		var clients sync.WaitGroup
+		for range 2 {
+			clients.Go(func() {
+				for closed := false; !closed; {
+					answered := make(chan struct{})
+					if closed = !(serverHost{g.node}).Go(func() { close(answered) }); !closed {
+						<-answered
 					}
 				}
-				if s := c.equal(1); s.Commands != 20 || s.StateHash == "" {
-					t.Fatalf("%+v", s)
-				}
-				for _, n := range c.Nodes {
-					if p, err := n.Group(1).QueryStale(ctx, []byte("cmd-7")); err != nil || string(p) != "1" {
-						t.Errorf("stale query: %q %v", p, err)
-					}
-				}
-				if _, err := g.Query(ctx, []byte("fail")); err == nil ||
-					!strings.Contains(err.Error(), "told to fail") {
-					t.Errorf("a state machine's error: %v", err)
-				}
-				m := g.Metrics()
-				if m.Commands != 20 || m.Quorum.Count == 0 || m.Fsyncs == 0 || m.CPUNanos == 0 || m.Queries != 22 {
-					t.Errorf("%+v", m)
-				}
-			}))
+			})
+		}
+		c.Close()
+		clients.Wait()
+	}
+}
+
+// closedNode returns a node with two groups whose loops no longer change its state.
+func closedNode(t *testing.T) *Node {
+	c := newCluster(t, 1, false, func(c *Config) { c.Groups = 2 })
+	n := c.Nodes[1]
+	c.Stop(1)
+	return n
+}
+
+// TestWhichStopIsClean checks that a stop is recorded as clean only if the log has all votes. A copy of the directory would
+// otherwise stop waiting for the voters that have the rest.
+func TestWhichStopIsClean(t *testing.T) {
+	n := closedNode(t)
+	for name, c := range map[string]struct {
+		state             admission.State
+		moved             bool
+		failure, closeErr error
+		clean             bool
+	}{
+		"intact":               {clean: true},
+		"still being moved":    {state: admission.TornTail, moved: true, clean: true},
+		"unfinished write":     {state: admission.TornTail},
+		"lost votes":           {state: admission.VotesLost},
+		"moved, but outdated":  {state: admission.VotesLost, moved: true},
+		"has failed":           {failure: syscall.EIO},
+		"cannot close its log": {closeErr: syscall.EIO},
+	} {
+		n.c.Dir = t.TempDir()
+		n.admission.Loaded(c.state)
+		n.moved = c.moved
+		n.err.Store(c.failure)
+		n.noteStop(c.closeErr)
+		if clean, err := n.c.settings().HasMarker("last-run"); clean != c.clean || err != nil {
+			t.Errorf("%s: clean: %v, %v", name, clean, err)
+		}
+	}
+}
+
+// TestWelcomeShowsAnyRecovery checks that group 1's Welcome says "recovering" until group 2 has recovered too. A damaged peer
+// asks only group 1 before it gives up its log.
+func TestWelcomeShowsAnyRecovery(t *testing.T) {
+	n := closedNode(t)
+	for _, state := range []admission.State{admission.TornTail, admission.VotesLost} {
+		n.admission.Loaded(state)
+		for g := wire.GroupID(1); g <= 2; g++ {
+			n.admission.Recovered(g, 0)
+			if text := string(serverHost{n}.Welcome(1)); strings.Contains(text, `"recovering":true`) != (g == 1) {
+				t.Errorf("state %d, %d groups have recovered: %s", state, g, text)
+			}
 		}
 	}
 }
@@ -73,10 +176,10 @@ func TestPeerAddrs(t *testing.T) {
 			cfg.Members[id] = public(id)
 		}
 	})
-	c.propose("one")
-	leader := c.leader()
-	f := c.followers(leader)[0].Group(1)
-	eventually(t, "the follower knows the leader", func() bool { return f.Status().Leader == leader.c.Node })
+	c.Propose("one")
+	leader := c.Leader()
+	f := c.Followers(leader)[0].Group(1)
+	testcluster.Eventually(t, "the follower knows the leader", func() bool { return f.Status().Leader == leader.c.Node })
 	var nl *NotLeaderError
 	if _, err := f.Propose(context.Background(), []byte("two")); !errors.As(err, &nl) ||
 		nl.Addr != public(leader.c.Node) {
@@ -92,321 +195,6 @@ func TestPeerAddrs(t *testing.T) {
 	}
 }
 
-// TestNotLeader checks that a follower rejects proposals and queries with an error that names the leader.
-func TestNotLeader(t *testing.T) { synctest.Test(t, testNotLeader) }
-
-func testNotLeader(t *testing.T) {
-	c := newCluster(t, 3, false, nil)
-	leader := c.leader()
-	c.propose("one")
-	f := c.followers(leader)[0].Group(1)
-	eventually(t, "the follower knows the leader", func() bool { return f.Status().Leader == leader.c.Node })
-	_, err := f.Propose(context.Background(), []byte("two"))
-	var nl *NotLeaderError
-	if !errors.As(err, &nl) || nl.Leader != leader.c.Node || nl.Addr != c.Members[leader.c.Node] ||
-		!errors.Is(err, ErrNotLeader) {
-		t.Errorf("Propose: %v", err)
-	}
-	if _, err := f.Query(context.Background(), []byte("one")); !errors.Is(err, ErrNotLeader) {
-		t.Errorf("Query: %v", err)
-	}
-	if _, err := f.Propose(context.Background(), make([]byte, wire.CommandBytesMax+1)); !errors.Is(err, ErrTooLarge) {
-		t.Errorf("too large: %v", err)
-	}
-	if err := f.ProposeBlock(wire.GetCopy([]byte("senseless")), nil); !errors.Is(err, ErrInvalid) {
-		t.Errorf("invalid: %v", err)
-	}
-}
-
-// TestExactlyOnceAcrossLeaders stops the leader repeatedly while a session's blocks are in flight, and retries each
-// block until it is answered. Every replica must execute every command exactly once.
-func TestExactlyOnceAcrossLeaders(t *testing.T) { withBothStores(t, testExactlyOnceAcrossLeaders) }
-
-func testExactlyOnceAcrossLeaders(t *testing.T, store func(*Config)) {
-	c := newCluster(t, 3, false, store)
-	id := c.openSession()
-	const blocks, pipeline, size = 60, 6, 3
-	var mu sync.Mutex // guards c.Nodes
-	current := func() *Group {
-		mu.Lock()
-		defer mu.Unlock()
-		return c.leader().Group(1)
-	}
-	var next, answered atomic.Int64
-	var wg sync.WaitGroup
-	for range pipeline {
-		wg.Go(func() {
-			for {
-				i := next.Add(1) - 1
-				if i >= blocks {
-					return
-				}
-				first := wire.Seq(1 + i*size)
-				for {
-					o := proposeBlock(t, current(), id, first, 0, fmt.Sprint("k", first), fmt.Sprint("k", first+1),
-						fmt.Sprint("k", first+2))
-					if o.Status == wire.StatusOK {
-						if want := fmt.Sprintf("k%d:1 k%d:1 k%d:1", first, first+1, first+2); strings.Join(o.texts,
-							" ") != want {
-							t.Errorf("block at %d: %v, want %s", first, o, want)
-						}
-						break
-					}
-					if o.Status == wire.StatusSessionGone || o.Status == wire.StatusInvalid {
-						t.Errorf("block at %d: %v", first, o)
-						return
-					}
-				}
-				answered.Add(1)
-			}
-		})
-	}
-	for i := range 3 {
-		eventually(t, "progress", func() bool { return answered.Load() > int64((i+1)*blocks/5) })
-		mu.Lock()
-		leader := c.leader().c.Node
-		c.Stop(leader)
-		c.leader()
-		c.Start(leader)
-		mu.Unlock()
-	}
-	wg.Wait()
-	s := c.equal(1)
-	if s.Commands != blocks*size {
-		t.Errorf("%d commands executed, %d sent", s.Commands, blocks*size)
-	}
-}
-
-// TestRetryAfterSnapshotToNewLeader checks that a retry gets the original reply from a new leader that restarted from a
-// snapshot. A snapshot without the session table would cause a second execution (docs/reference/faults.md F28).
-func TestRetryAfterSnapshotToNewLeader(t *testing.T) {
-	withBothStores(t, testRetryAfterSnapshotToNewLeader)
-}
-
-func testRetryAfterSnapshotToNewLeader(t *testing.T, store func(*Config)) {
-	c := newCluster(t, 3, false, func(c *Config) { store(c); c.SnapshotBytes = 8 << 10 })
-	id := c.openSession()
-	first := c.retry(id, 1, 0, "a", "b")
-	filler := strings.Repeat("f", 1<<10)
-	for {
-		c.propose(filler)
-		behind := false
-		for _, n := range c.Nodes {
-			behind = behind || n.Group(1).Status().Snapshot <= first.Slot
-		}
-		if !behind {
-			break
-		}
-	}
-	for id := range c.Members {
-		c.Stop(id)
-		c.Start(id)
-	}
-	old := c.leader().c.Node
-	c.Stop(old)
-	again := c.retry(id, 1, 0, "a", "b")
-	if again.String() != first.String() || again.Index != first.Index {
-		t.Errorf("first %v, retry %v", first, again)
-	}
-	c.Start(old)
-	if s := c.equal(1); s.Sessions != 1 {
-		t.Errorf("%+v", s)
-	}
-}
-
-// TestSessionClose checks that blocks of a closed or unknown session are rejected with StatusSessionGone and not
-// executed.
-func TestSessionClose(t *testing.T) { synctest.Test(t, testSessionClose) }
-
-func testSessionClose(t *testing.T) {
-	c := newCluster(t, 1, false, nil)
-	g := c.leader().Group(1)
-	id := c.openSession()
-	if o := proposeBlock(t, g, id, 1, 0, "x"); o.Status != wire.StatusOK || o.Session != id || o.First != 1 {
-		t.Fatal(o)
-	}
-	if o := proposeBlock(t, g, id, 0, 0); o.Status != wire.StatusOK {
-		t.Fatal(o)
-	}
-	for _, o := range []outcome{proposeBlock(t, g, id, 2, 0, "x"), proposeBlock(t, g, id, 0, 0),
-		proposeBlock(t, g, id+1, 1, 0, "x")} {
-		if o.Status != wire.StatusSessionGone {
-			t.Error(o)
-		}
-	}
-	if s := g.Status(); s.Sessions != 0 || s.Commands != 1 {
-		t.Errorf("%+v", s)
-	}
-}
-
-// TestBusy checks that proposals fail with ErrBusy while the state machine is blocked, and that all accepted ones are
-// answered once it resumes.
-func TestBusy(t *testing.T) { synctest.Test(t, testBusy) }
-
-func testBusy(t *testing.T) {
-	gate := make(chan struct{})
-	c := newCluster(t, 1, false, func(c *Config) {
-		c.QueueBytes, c.BatchBytes, c.Window = 64<<10, 4<<10, 4
-		c.NewStateMachine = func(wire.GroupID) StateMachine {
-			return &tally{counts: map[string]uint64{}, gate: func() { <-gate }}
-		}
-	})
-	var g *Group
-	eventually(t, "a leader", func() bool {
-		g = c.Nodes[1].Group(1)
-		return g.loop.Leader() == 1
-	})
-	var taken, ok, busy atomic.Int64
-	big := strings.Repeat("b", 2<<10)
-	for busy.Load() == 0 {
-		taken.Add(1)
-		err := g.ProposeBlock(encodeBlock(0, 0, 0, big), CompletionFunc(func(r *Result) {
-			switch r.Status {
-			case wire.StatusOK:
-				ok.Add(1)
-			case wire.StatusBusy:
-				busy.Add(1)
-			default:
-				t.Errorf("%v", r.Status)
-			}
-		}))
-		if errors.Is(err, ErrBusy) {
-			busy.Add(1)
-		} else if err != nil {
-			t.Fatal(err)
-		}
-	}
-	close(gate)
-	eventually(t, "all answered", func() bool { return ok.Load()+busy.Load() == taken.Load() })
-	if ok.Load() == 0 {
-		t.Error("nothing was done")
-	}
-}
-
-// TestRestart checks that acknowledged commands and sessions survive a restart of all nodes without snapshots.
-func TestRestart(t *testing.T) {
-	c := newCluster(t, 3, true, nil)
-	id := c.openSession()
-	first := c.retry(id, 1, 0, "a", "b", "c")
-	for i := range 50 {
-		c.propose(fmt.Sprint(i))
-	}
-	before := c.equal(1)
-	c.Close()
-	for id := range c.Members {
-		c.Start(id)
-	}
-	if o := c.retry(id, 1, 0, "a", "b", "c"); o.String() != first.String() {
-		t.Errorf("first %v, retry %v", first, o)
-	}
-	after := c.equal(1)
-	if after.Commands != before.Commands || after.Sessions != 1 {
-		t.Errorf("before %+v\nafter %+v", before, after)
-	}
-	if p, err := c.leader().Group(1).Query(context.Background(), []byte("17")); err != nil || string(p) != "1" {
-		t.Errorf("%q %v", p, err)
-	}
-}
-
-// TestRefusedDirectories checks that Open rejects each kind of unusable data directory with the right error.
-func TestRefusedDirectories(t *testing.T) { withBothStores(t, testRefusedDirectories) }
-
-func testRefusedDirectories(t *testing.T, store func(*Config)) {
-	c := newCluster(t, 3, false, store)
-	c.propose("x")
-	c.equal(1)
-	if _, err := c.tryOpen(func(cfg *Config) {}); !errors.Is(err, wal.ErrInUse) {
-		t.Errorf("in use: %v", err)
-	}
-	c.Close()
-	if _, err := c.tryOpen(func(cfg *Config) { store(cfg); cfg.Bootstrap = true }); !errors.Is(err, wal.ErrHistory) {
-		t.Errorf("bootstrap over history: %v", err)
-	}
-	var id *wal.IdentityError
-	if _, err := c.tryOpen(func(cfg *Config) { store(cfg); cfg.Cluster = 78 }); !errors.As(err, &id) {
-		t.Errorf("another cluster: %v", err)
-	}
-	if _, err := c.tryOpen(func(cfg *Config) { store(cfg); cfg.Dir = filepath.Join(c.Dir, "2") }); !errors.As(err, &id) {
-		t.Errorf("another node's: %v", err)
-	}
-	if _, err := c.tryOpen(func(cfg *Config) { store(cfg); cfg.Dir = filepath.Join(c.Dir, "absent") }); !errors.Is(err,
-		wal.ErrNotBootstrapped) {
-		t.Errorf("absent: %v", err)
-	}
-	if err := os.RemoveAll(filepath.Join(c.Dir, "1", "wal")); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.tryOpen(func(cfg *Config) {}); !errors.Is(err, wal.ErrNotBootstrapped) {
-		t.Errorf("wiped: %v", err)
-	}
-	if n := wire.Outstanding(); n != 0 {
-		t.Errorf("%d buffers not released", n)
-	}
-}
-
-// tryOpen opens node 1 with a modified Config, without connecting it to the cluster.
-func (c *cluster) tryOpen(change func(*Config)) (*Node, error) {
-	old := c.config
-	c.config = func(cfg *Config) {
-		old(cfg)
-		cfg.Transport = nil
-		cfg.Members = map[wire.NodeID]string{1: "127.0.0.1:1", 2: "127.0.0.1:2", 3: "127.0.0.1:3"}
-		cfg.Listen = "127.0.0.1:0"
-		change(cfg)
-	}
-	defer func() { c.config = old }()
-	was := c.Nodes[1]
-	loop := c.Net
-	c.Net = nil
-	n, err := c.Open(1, false, nil)
-	c.Net = loop
-	if was != nil {
-		c.Nodes[1] = was
-	}
-	return n, err
-}
-
-// TestConfigIsCopied changes the caller's map after Open, as a program does that adds the next node to it. The running
-// node must not see the change.
-func TestConfigIsCopied(t *testing.T) { synctest.Test(t, testConfigIsCopied) }
-
-func testConfigIsCopied(t *testing.T) {
-	c := newCluster(t, 1, false, nil)
-	c.Members[2] = "node-2"
-	if members := c.Nodes[1].c.Members; len(members) != 1 {
-		t.Errorf("the node has the members %v", members)
-	}
-}
-
-// TestUsedPort checks that Open fails on a busy port before it creates the data directory, so that the operator can fix
-// the address and bootstrap again.
-func TestUsedPort(t *testing.T) {
-	ln := testcluster.Listen(t)
-	defer ln.Close()
-	dir := filepath.Join(t.TempDir(), "1")
-	_, err := Open(Config{
-		Node: 1, Cluster: 77, Members: map[wire.NodeID]string{1: ln.Addr().String()}, Dir: dir, Bootstrap: true,
-		NewStateMachine: newTally, Logger: testLogger(t),
-	})
-	if !errors.Is(err, syscall.EADDRINUSE) || !strings.Contains(err.Error(), ln.Addr().String()) {
-		t.Errorf("%v", err)
-	}
-	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the data directory was touched: %v", err)
-	}
-}
-
-// TestConfigFaults checks that Open reports all configuration errors at once.
-func TestConfigFaults(t *testing.T) {
-	_, err := Open(Config{Node: 9, Members: map[wire.NodeID]string{1: "nonsense", 2: "b:1"}, Tick: time.Nanosecond})
-	for _, want := range []string{"cluster id 0", "no data directory", "no state machine", "tick", "nonsense",
-		"node 9 is not among"} {
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q is missing in: %v", want, err)
-		}
-	}
-}
-
 // TestCloseAnswersAllRequests checks that Close completes every pending request exactly once, and leaks neither buffers
 // nor goroutines.
 func TestCloseAnswersAllRequests(t *testing.T) { synctest.Test(t, testCloseAnswersAllRequests) }
@@ -416,16 +204,16 @@ func testCloseAnswersAllRequests(t *testing.T) {
 	gate := make(chan struct{})
 	c := newCluster(t, 1, false, func(c *Config) {
 		c.NewStateMachine = func(wire.GroupID) StateMachine {
-			return &tally{counts: map[string]uint64{}, gate: func() { <-gate }}
+			return &fake.Tally{Counts: map[string]uint64{}, Gate: func() { <-gate }}
 		}
 	})
 	n := c.Nodes[1]
 	g := n.Group(1)
-	eventually(t, "a leader", func() bool { return g.loop.Leader() == 1 })
+	testcluster.Eventually(t, "a leader", func() bool { return g.loop.Leader() == 1 })
 	const blocks = 200
 	var answers [blocks]atomic.Int32
 	for i := range blocks {
-		if err := g.ProposeBlock(encodeBlock(0, 0, 0, "x"),
+		if err := g.ProposeBlock(fake.EncodeBlock(0, 0, 0, "x"),
 			CompletionFunc(func(*Result) { answers[i].Add(1) })); err != nil {
 			t.Fatal(err)
 		}
@@ -443,7 +231,7 @@ func testCloseAnswersAllRequests(t *testing.T) {
 			t.Errorf("block %d was answered %d times", i, a)
 		}
 	}
-	if err := g.ProposeBlock(encodeBlock(0, 0, 0, "x"), nil); !errors.Is(err, ErrClosed) {
+	if err := g.ProposeBlock(fake.EncodeBlock(0, 0, 0, "x"), nil); !errors.Is(err, ErrClosed) {
 		t.Errorf("after Close: %v", err)
 	}
 	if _, err := g.Query(context.Background(), []byte("x")); !errors.Is(err, ErrClosed) {
@@ -455,40 +243,5 @@ func testCloseAnswersAllRequests(t *testing.T) {
 	goleak.VerifyNone(t, running)
 	if n := wire.Outstanding(); n != 0 {
 		t.Errorf("%d buffers not released", n)
-	}
-}
-
-// TestManyGroups checks that groups sharing one log stay separate, and that a restart rebuilds each of them.
-func TestManyGroups(t *testing.T) { synctest.Test(t, testManyGroups) }
-
-func testManyGroups(t *testing.T) {
-	const groups = 4
-	c := newCluster(t, 3, false, func(c *Config) { c.Groups = groups })
-	ctx := context.Background()
-	propose := func(id wire.GroupID, cmd string) {
-		eventually(t, "proposing in a group", func() bool {
-			ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-			defer cancel()
-			_, err := c.leaderOf(id).Group(id).Propose(ctx, []byte(cmd))
-			return err == nil
-		})
-	}
-	for id := wire.GroupID(1); id <= groups; id++ {
-		for range id {
-			propose(id, fmt.Sprint("g", id))
-		}
-	}
-	c.Close()
-	for id := range c.Members {
-		c.Start(id)
-	}
-	for id := wire.GroupID(1); id <= groups; id++ {
-		propose(id, "more")
-		if s := c.equal(id); s.Commands != uint64(id)+1 {
-			t.Errorf("group %d: %+v", id, s)
-		}
-	}
-	if c.Nodes[1].Group(0) != nil || c.Nodes[1].Group(groups+1) != nil {
-		t.Error("groups that do not exist")
 	}
 }

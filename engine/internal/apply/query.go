@@ -101,7 +101,7 @@ func (r *Reader) answerQuery(q *request.Query, epoch wire.Ballot) {
 	r.finish(q, epoch)
 }
 
-// finish completes a query with the answer in r.out, or queues it for the background. The caller must have called r.a.read
+// finish completes a query with the answer in r.out, or queues it for the background. The caller must have called read
 // first.
 func (r *Reader) finish(q *request.Query, epoch wire.Ballot) {
 	if r.concurrency > 0 && q.Covered == 0 {

@@ -25,7 +25,6 @@ import (
 // Config describes the new node and its cluster.
 type Config struct {
 	Cluster     wire.ClusterID
-	Groups      int
 	Self        wire.Member
 	Listen      string // where this node reaches itself
 	ReadReplica bool

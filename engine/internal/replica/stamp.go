@@ -27,7 +27,7 @@ func (l *Loop) mayStamp(s apply.Stamp) bool {
 	return l.applier.Applied() >= status.Chosen && l.applier.Typed.Tried(s.Version, true)
 }
 
-// Drained reports whether all proposals have been applied, after Applier.BeginClose has ended them.
+// Drained reports whether all proposals have been applied, after apply.Typed.BeginClose has ended them.
 func (l *Loop) Drained() bool {
 	return l.shared.drained.Load() && l.applier.Applied() >= l.Status().Chosen
 }

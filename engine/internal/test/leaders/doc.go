@@ -1,0 +1,2 @@
+// Package leaders tests who leads: handovers, transfers, balancing and leader jobs.
+package leaders
