@@ -63,7 +63,7 @@ func (m *DiskTally) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
 
 func (m *DiskTally) Commit(mark string) (string, error) {
 	p := bytes.NewBufferString(mark + "\n")
-	_, _ = (&fake.TallyView{m.Counts, m.Hash}).WriteTo(p)
+	_, _ = (&fake.TallyView{Counts: m.Counts, Hash: m.Hash}).WriteTo(p)
 	_ = m.Fs.Remove(m.Path + ".tmp") // it exists only after a crash
 	f, err := m.Fs.Create(m.Path + ".tmp")
 	if err == nil {

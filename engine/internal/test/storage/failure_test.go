@@ -284,7 +284,7 @@ func TestAllDisksSlow(t *testing.T) {
 		var delay atomic.Int64
 		c := rig.NewCluster(t, 3, false, func(c *engine.Config) {
 			store(c)
-			c.FS, c.Tick, c.ElectionTicks = rig.SlowDisk{vfs.NewMem(), &delay}, 0, 0
+			c.FS, c.Tick, c.ElectionTicks = rig.SlowDisk{FS: vfs.NewMem(), Extra: &delay}, 0, 0
 		})
 		c.Propose("a")
 		delay.Store(int64(700 * time.Millisecond))
