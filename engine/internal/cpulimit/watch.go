@@ -1,6 +1,7 @@
 package cpulimit
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 const (
 	stepEvery   = 200 * time.Millisecond // two of the kernel's usual periods
 	searchEvery = 5 * time.Second        // a limit may be added or moved while the node runs
+	recentFor   = 5 * time.Second
 )
 
 // Work holds a node's totals since its start.
@@ -22,9 +24,9 @@ type Work struct {
 
 // A Watch follows the CPU limit of this process. The zero value is ready to use. It is safe for concurrent use.
 type Watch struct {
-	mu        sync.Mutex
-	limiter   *machine.CPULimiter // nil if there is no limit
-	throttled float64             // see Throttled
+	mu      sync.Mutex
+	limiter *machine.CPULimiter // nil if there is no limit
+	recent  []reading           // under the current limit, oldest first
 }
 
 // Limit returns the limit and the kernel's counters, which are all zero if there is no limit.
@@ -42,16 +44,35 @@ func (w *Watch) Limit() machine.CPULimit {
 func (w *Watch) Throttled() float64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.throttled
+	if len(w.recent) == 0 {
+		return 0
+	}
+	first := w.recent[0].limit
+	last := w.recent[len(w.recent)-1].limit
+	if last.Periods <= first.Periods {
+		return 0
+	}
+	return float64(last.ThrottledPeriods-first.ThrottledPeriods) / float64(last.Periods-first.Periods)
+}
+
+// Cores returns the limit at the last reading, or 0 if there was none. Unlike Limit, it reads no file.
+func (w *Watch) Cores() float64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.recent) == 0 {
+		return 0
+	}
+	return w.recent[0].limit.Cores
 }
 
 // Run sets the gate's interval, unless that is fixed, until stop is closed.
 func (w *Watch) Run(gate *pacing.Gate, work func() Work, stop <-chan struct{}) {
 	var g governor
-	w.search(machine.CPULimit{}, machine.CPULimit{})
+	w.search()
 	last := reading{time.Now(), w.Limit(), work()}
-	searched := last
+	searched := last.at
 	for {
+		w.record(last)
 		pause := stepEvery
 		if last.limit.Cores == 0 {
 			pause = searchEvery
@@ -68,17 +89,17 @@ func (w *Watch) Run(gate *pacing.Gate, work func() Work, stop <-chan struct{}) {
 			g = governor{}
 		}
 		gate.Adapt(g.interval)
-		if now.at.Sub(searched.at) >= searchEvery {
-			w.search(searched.limit, now.limit)
+		if now.at.Sub(searched) >= searchEvery {
+			w.search()
 			now.limit = w.Limit()
-			searched = now
+			searched = now.at
 		}
 		last = now
 	}
 }
 
-// search finds the cgroup that limits the process, and publishes the throttling since the last search.
-func (w *Watch) search(was, now machine.CPULimit) {
+// search finds the cgroup that limits the process.
+func (w *Watch) search() {
 	limiter, limited := machine.FindCPULimiter(0)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -86,10 +107,16 @@ func (w *Watch) search(was, now machine.CPULimit) {
 	if limited {
 		w.limiter = &limiter
 	}
-	w.throttled = 0
-	if was.Cores > 0 && now.Periods > was.Periods {
-		w.throttled = float64(now.ThrottledPeriods-was.ThrottledPeriods) / float64(now.Periods-was.Periods)
-	}
+}
+
+// record adds a reading to the recent ones.
+func (w *Watch) record(r reading) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.recent = slices.DeleteFunc(w.recent, func(old reading) bool {
+		return old.limit.Cores != r.limit.Cores || r.at.Sub(old.at) > recentFor
+	})
+	w.recent = append(w.recent, r)
 }
 
 // reading holds the counters at one time.
