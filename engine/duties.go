@@ -88,7 +88,7 @@ func (n *Node) createDuties() {
 	n.waiting = headroom.LogWait{Log: n.log, Dir: c.walDir(), Now: n.nanotime, Simulated: n.driver != nil}
 	speed := handover.Config{
 		KeepSlowLeader: c.KeepSlowLeader, Prefer: c.Prefer, Seed: c.Seed, Interval: handover.Interval,
-		Disk: &n.disk, CPUNanos: measure.CPUNanos,
+		Disk: &n.disk, CPUNanos: measure.CPUNanos, CPULimit: n.cpu.Cores,
 	}
 	if n.driver != nil {
 		speed.Interval = cmp.Or(n.driver.speedInterval, speed.Interval)

@@ -43,6 +43,7 @@ type Sample struct {
 	Write time.Duration // the mean time of a write of the log, if Wrote is set
 	Late  time.Duration // how long this step has waited for a CPU
 	CPU   time.Duration // CPU time that the process has used, per second
+	Limit time.Duration // CPU time that it may use per second, or 0 if there is no limit
 	Rate  float64       // bytes per second that it has sent to its clients and over its busiest link
 
 	Backlogged bool // commands have waited for room in the log's queue, or for memory

@@ -24,6 +24,7 @@ type node struct {
 	disk      time.Duration
 	late      time.Duration
 	cpu       time.Duration
+	limit     time.Duration
 	down      bool
 }
 
@@ -75,7 +76,7 @@ func (m *model) send(from, to *node) {
 
 func (m *model) step(n *node) {
 	s := Sample{Now: int64(m.now), Quorum: m.quorum, Leads: n == m.leader, Moved: n.moved,
-		Wrote: m.load > 0, Write: n.disk, Late: n.late, CPU: n.cpu, Rate: min(m.load, n.bandwidth),
+		Wrote: m.load > 0, Write: n.disk, Late: n.late, CPU: n.cpu, Limit: n.limit, Rate: min(m.load, n.bandwidth),
 		Backlogged: m.full && n == m.leader}
 	for _, p := range m.nodes {
 		if p != n {
@@ -147,6 +148,7 @@ func TestDegradedLeaderMovesOnce(t *testing.T) {
 		"backlog":   {"links", func(m *model, n *node) { n.bandwidth, m.queue = 25e3, time.Minute }},
 		"disk":      {"disk", func(m *model, n *node) { n.disk, m.full = 20*ms, true }},
 		"cpu":       {"CPU", func(_ *model, n *node) { n.late, n.cpu = 30*ms, 100*ms }},
+		"new limit": {"CPU", func(_ *model, n *node) { n.late, n.cpu, n.limit = 30*ms, 100*ms, 100*ms }},
 	} {
 		for size := 3; size <= 7; size++ {
 			t.Run(name, func(t *testing.T) {
@@ -189,6 +191,11 @@ func TestNoReasonToMove(t *testing.T) {
 		"overloaded CPU limit": func(m *model, n *node) {
 			n.late = m.pick(n, 50*ms, 0)
 			n.cpu = m.pick(n, 400*ms, 200*ms)
+		},
+		"overload after a load just inside the CPU limit": func(m *model, n *node) {
+			n.limit = 240 * ms
+			n.late = m.pick(n, 50*ms, 0)
+			n.cpu = m.pick(n, n.limit, 150*ms)
 		},
 		"follower with a slow link": func(m *model, _ *node) { m.nodes[1].delay = 100 * ms },
 		"follower with a slow disk": func(m *model, _ *node) { m.nodes[1].disk = 100 * ms },

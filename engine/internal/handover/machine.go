@@ -1,6 +1,9 @@
 package handover
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // machine tracks a node's own disk and CPU.
 type machine struct {
@@ -9,11 +12,13 @@ type machine struct {
 	late     series        // Sample.Late
 	cpu      series        // Sample.CPU
 	usualCPU time.Duration // the median of cpu when the node was last fast
+	busyCPU  time.Duration // half of a core, or of a lower CPU limit
 }
 
 func (m *machine) add(s *Sample) {
 	m.late.add(s.Late)
 	m.cpu.add(s.CPU)
+	m.busyCPU = min(cmp.Or(s.Limit, time.Second), time.Second) / 2
 	if s.Wrote {
 		m.writes.add(s.Write)
 		m.disk = s.Write
@@ -30,9 +35,9 @@ const timeSlices = 20 * time.Millisecond
 func (m *machine) loadDelay() time.Duration {
 	used := m.cpu.median()
 	switch {
-	case used > time.Second/2 && used > m.usualCPU*9/10:
+	case used > m.busyCPU && used > m.usualCPU*9/10:
 		return 4*m.late.high() + timeSlices
-	case used > m.usualCPU*5/4: // the process may have a small CPU limit
+	case used > m.usualCPU*5/4: // the process may have a CPU limit that it cannot see
 		return 4 * m.late.high()
 	}
 	return 0

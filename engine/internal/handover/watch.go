@@ -22,7 +22,8 @@ type Config struct {
 	Interval       time.Duration
 
 	Disk     *measure.Log
-	CPUNanos func() uint64 // nil in a simulation
+	CPUNanos func() uint64  // nil in a simulation
+	CPULimit func() float64 // in cores, or 0 if there is none
 }
 
 // Links is the node's network.
@@ -149,6 +150,7 @@ func (w *Watch) sample(late time.Duration) Sample {
 	s := Sample{Now: now.at, Late: late, CPU: time.Duration(float64(now.cpu-was.cpu) / seconds),
 		Leads: slices.ContainsFunc(n.Groups, n.Leads), Moved: w.moved.Swap(false),
 		Backlogged: now.backlogNanos > was.backlogNanos}
+	s.Limit = time.Duration(w.c.CPULimit() * float64(time.Second))
 	if now.writes > was.writes {
 		s.Wrote = true
 		s.Write = time.Duration((now.writeNanos - was.writeNanos) / (now.writes - was.writes))
