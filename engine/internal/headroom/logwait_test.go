@@ -19,11 +19,13 @@ import (
 func TestWaitingIsLoggedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
+		w := &LogWait{Dir: "/data/n1/wal", Now: clock.Now, Log: slog.New(slog.NewTextHandler(&log, nil))}
 		logged := func() []string {
 			synctest.Wait()
+			w.mu.Lock() // the timer logs under this lock
+			defer w.mu.Unlock()
 			return strings.Split(strings.TrimSpace(log.String()), "\n")
 		}
-		w := &LogWait{Dir: "/data/n1/wal", Now: clock.Now, Log: slog.New(slog.NewTextHandler(&log, nil))}
 		full := fmt.Errorf("begin segment: %w", &fs.PathError{Op: "open", Path: "/data/n1/wal/seg-2", Err: syscall.ENOSPC})
 		for range 3 {
 			w.Blocked(full)
