@@ -65,11 +65,23 @@ func (n *network) connected(from, to *proc) bool {
 	return m.ok
 }
 
-// joinedForeignCluster reports whether p, as an empty joining node, has believed another cluster's node that answered at a
-// member's address. The members refuse it, and tell the operator to start it on an empty directory.
+// joinedForeignCluster reports whether p, as an empty joining node, has believed another cluster's node that answered at an
+// address through which it joins. It has nothing else to recognize its cluster by, even if it was a voter before. The
+// members refuse it, and tell the operator to start it on an empty directory.
 func (p *proc) joinedForeignCluster() bool {
-	return p.w.k.AnyOrder && !p.oldBuild && len(p.w.foreignUUIDs) > 0 && !p.mayVote() &&
-		slices.Contains(p.w.foreignUUIDs, p.d.Tell(p.id, transport.Standing{}).Founding)
+	if p.oldBuild || len(p.w.foreignUUIDs) == 0 {
+		return false
+	}
+	own := p.d.Tell(p.id, transport.Standing{})
+	source, foreign := p.w.foreignUUIDs[own.Founding]
+	if !foreign {
+		return false
+	}
+	configured, joins := p.peers()
+	trusted := p.w.k.AnyOrder || configured[source] != ""
+	emptied := p.lossState.lostData && own.Flags&transport.Empty != 0
+	hasVotes := p.mayVote() && !emptied
+	return joins && trusted && !hasVotes
 }
 
 // identityFor returns the identity that p sends to a peer in a handshake. If p is replying, asker is the identity that
@@ -148,7 +160,7 @@ func (p *proc) pollPeers() {
 	}
 	if p.joinedForeignCluster() && !p.lost {
 		p.w.counts["joining nodes misled by another cluster"]++
-		p.startAsNew()
+		p.wipeAndBootstrap()
 		return
 	}
 	p.after(10*time.Millisecond, p.pollPeers)
@@ -221,7 +233,10 @@ func (n *nemesis) startDuplicate(p *proc, foreign bool) {
 	q.disk.mem.Reboot()
 	if foreign {
 		uuid := w.rng.Uint64()
-		w.foreignUUIDs = append(w.foreignUUIDs, uuid)
+		if w.foreignUUIDs == nil {
+			w.foreignUUIDs = map[uint64]wire.NodeID{}
+		}
+		w.foreignUUIDs[uuid] = p.id
 		s := fmt.Sprintf("paxbench-standing 1\nfounding %016x closed\ndirectory %016x\nstarts 3\ncleared\n",
 			uuid, w.rng.Uint64())
 		s += fmt.Sprintf("crc32c %08x\n", crc32.Checksum([]byte(s), wire.Castagnoli))

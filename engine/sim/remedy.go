@@ -19,7 +19,7 @@ import (
 // This file simulates the operator of a node that does not start or does not vote. The operator sees the node's error or
 // the cluster's status, and does only what package remedy advises. A node that the advice leaves stuck is a violation.
 
-// restartsMax is how often the operator restarts a node that should recover by itself, once the faults have ended.
+// restartsMax is how often a node restarts after the faults have ended, before the operator considers another remedy.
 const restartsMax = 8
 
 // refused handles a node that refuses its directory. It reports a violation if no fault explains that.
@@ -277,7 +277,8 @@ func (p *proc) connectMembers() {
 }
 
 // retryUnattended reports whether the operator still leaves the node to its supervisor. Without the cluster UUID,
-// it cannot tell who its peers are.
+// it cannot tell who its peers are. A node that should recover by itself gets no help, so L5's deadline applies to it. No
+// number of restarts is enough, because its peers may first have to replay their logs or complete a membership change.
 func (p *proc) retryUnattended() bool {
 	w := p.w
 	if w.nemesis.over {
@@ -286,10 +287,7 @@ func (p *proc) retryUnattended() bool {
 	if p.restarts <= restartsMax {
 		return true
 	}
-	if p.savedIdentity().UUID != 0 && w.member(p) && p.reachesLedQuorum() {
-		w.fail("L5", p.id, 0, "does not recover by itself, although a quorum of intact nodes runs: %s", w.roles())
-	}
-	return false
+	return p.savedIdentity().UUID != 0 && w.member(p) && p.reachesLedQuorum()
 }
 
 // giveUp leaves the node stopped, so that it can be replaced. That is a violation if the manual promises its recovery.

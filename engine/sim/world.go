@@ -90,9 +90,10 @@ type world struct {
 	reached          int  // the highest version that a node with data has stored
 	refusesOldBuilds bool // a node has stored that every member has the handshake
 
-	generation   int      // number of times that the cluster was recovered as a new one (see refound.go)
-	oldUUIDs     []uint64 // the UUIDs of the earlier clusters
-	foreignUUIDs []uint64 // see startForeignNode
+	generation int      // number of times that the cluster was recovered as a new one (see refound.go)
+	oldUUIDs   []uint64 // the UUIDs of the earlier clusters
+
+	foreignUUIDs map[uint64]wire.NodeID // the ID of the node that brought each; see startForeignNode
 
 	events        int
 	hash          uint64

@@ -1,0 +1,104 @@
+package sim
+
+import (
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/paxbench/paxbench/wire"
+)
+
+// grownWorld returns a cluster of three initial members and two that have joined, after the faults have ended.
+func grownWorld(t *testing.T) *world {
+	w := newWorld(Options{Seed: 1, Nodes: 3, Production: true, Knobs: func(k *Knobs) {
+		k.unattended = true
+		k.Changes = true
+		k.grows = true
+		k.AnyOrder = false
+		k.ReplicaFirst = false
+		k.MissedJoin = false
+		k.IDs = []wire.NodeID{1, 2, 3, 4, 5}
+		k.Most = len(k.IDs)
+		k.Groups = 1
+	}})
+	t.Cleanup(w.close)
+	w.net.calm = true
+	w.start()
+	w.nemesis.over = true
+	w.runUntil(w.now+int64(time.Second), nil)
+	if m := w.oracles[0].newest(); len(m.Members) != 5 {
+		t.Fatalf("the members are %v", m)
+	}
+	return w
+}
+
+// TestRejoinHasDeadline keeps a node with a corrupt log waiting for followers whose state machines lag. L5 must allow any
+// number of restarts, and still report a node that never rejoins. No operator may help it.
+func TestRejoinHasDeadline(t *testing.T) {
+	for lag, want := range map[time.Duration]string{10 * time.Second: "", time.Hour: "L5"} {
+		w := calmWorld(t)
+		leader := w.proc(w.procs[0].reps[0].d.Status().Leader)
+		followers := slices.DeleteFunc(slices.Clone(w.procs), func(p *proc) bool { return p == leader })
+		p, slow := followers[0], followers[1]
+		slow.hungUntil = w.now + int64(lag)
+		if !w.runUntil(w.now+int64(5*time.Second), func() bool { return slow.reps[0].d.Status().Behind }) {
+			t.Fatal("the follower does not lag")
+		}
+		w.clientsActive = false
+		p.crash(false)
+		at := p.provenRecords()[0]
+		p.disk.mem.Corrupt(filepath.Join(p.disk.wal, filepath.Base(at.file)), func(b []byte) []byte {
+			b[at.from] ^= 1
+			return b
+		})
+		p.markDataLoss()
+		p.restartLater()
+		if got := w.violated(w.awaitRecovery); got != want {
+			t.Errorf("a lag of %v violates %q, want %q", lag, got, want)
+		}
+		if helped := w.counts["refused logs told to rejoin"]; helped > 0 || p.restarts <= restartsMax {
+			t.Errorf("with a lag of %v, the node restarts %d times and is helped %d times", lag, p.restarts, helped)
+		}
+	}
+}
+
+// TestEmptiedVoterMeetsForeignNode lets a node of another cluster be the first to answer an emptied voter. The voter may
+// believe it only at the address that it joins through, and must then recover once its directory is emptied again.
+func TestEmptiedVoterMeetsForeignNode(t *testing.T) {
+	for id := wire.NodeID(1); id <= 3; id++ {
+		w := grownWorld(t)
+		p, member := w.proc(4), w.proc(id)
+		w.nemesis.startForeignNode(member)
+		p.wipeAndBootstrap()
+		for _, q := range w.procs {
+			w.net.cut[p.id-1][q.id-1] = q != p
+		}
+		p.start(false)
+		w.net.connected(p, member.copy)
+		w.net.heal()
+		configured, _ := p.peers()
+		_, want := configured[id]
+		uuid := member.savedIdentity().UUID
+		if misled := p.savedIdentity().UUID == member.copy.savedIdentity().UUID; misled != want {
+			t.Errorf("believes a foreign node %d: %v", id, misled)
+		}
+		recovered := func() bool { return p.lossState.recovered != 0 && p.savedIdentity().UUID == uuid }
+		if !w.runUntil(w.now+int64(10*time.Second), recovered) {
+			t.Errorf("has not recovered after meeting a foreign node %d: %s", id, w.roles())
+		}
+	}
+}
+
+// TestVoterWithDataIsNeverMisled checks that the operator would not hide a voter that changes its cluster UUID.
+func TestVoterWithDataIsNeverMisled(t *testing.T) {
+	w := grownWorld(t)
+	w.k.AnyOrder = true
+	w.foreignUUIDs = map[uint64]wire.NodeID{w.proc(1).savedIdentity().UUID: 1}
+	for _, p := range w.procs {
+		p.markDataLoss()
+		if p.joinedForeignCluster() {
+			t.Errorf("node %d is excused", p.id)
+		}
+	}
+}
