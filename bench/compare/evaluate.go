@@ -219,7 +219,9 @@ func (s *Sets) timed(t result.Metric, va, vb []float64, level, threshold float64
 	m.Lo, m.Hi, m.Confidence = number(math.Exp(e.Lo)), number(math.Exp(e.Hi)), e.Confidence
 	up, down := math.Log1p(threshold), math.Log1p(-min(threshold, 1))
 	m.Verdict = verdictOf(e.Lo > up, e.Hi < down, e.Lo >= down && e.Hi <= up, t.Higher)
-	if m.Verdict == Worse && s.moreDisturbed(1, t) || m.Verdict == Better && s.moreDisturbed(0, t) {
+	worseByNoise := m.Verdict == Worse && s.moreDisturbed(1, t)
+	betterByNoise := m.Verdict == Better && s.moreDisturbed(0, t)
+	if worseByNoise || betterByNoise {
 		m.Verdict = Unclear
 	}
 	if m.Verdict == Same && 2*cutShort(t, s.B) > len(s.B) {

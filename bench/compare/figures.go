@@ -12,8 +12,8 @@ import (
 
 const throughput = "throughput"
 
-// endless is the least value of a time that did not end, such as the latency of an unanswered operation.
-const endless = float64(result.NoAnswer)
+// noAnswer is the least value of a time that did not end, such as the latency of an unanswered operation.
+const noAnswer = float64(result.NoAnswer)
 
 // rate is the figure by which a run enters a comparison. It needs no samples, so a side that crawls is compared too.
 var rate = metricNamed(throughput)
@@ -62,7 +62,7 @@ func measured(m result.Metric, runs []*result.Result) (all []float64) {
 		if missing || !r.Judge(m).Usable() {
 			continue
 		}
-		if v >= endless {
+		if v >= noAnswer {
 			v = finite(m, r)
 		}
 		all = append(all, v)
@@ -116,7 +116,7 @@ func cutShort(m result.Metric, runs []*result.Result) (n int) {
 	for _, r := range runs {
 		v, _ := m.Of(r)
 		endedByRepair := slices.Contains(failoverTimes, m.Name) && missedFailover(r)
-		if v >= endless || endedByRepair {
+		if v >= noAnswer || endedByRepair {
 			n++
 		}
 	}

@@ -52,7 +52,8 @@ func (o *Options) applyThreshold(m Metric, at func(threshold float64) Metric) Me
 	}
 	own := at(threshold)
 	own.Threshold = &threshold
-	if within == Better || within == Accepted && own.Verdict == Same {
+	acceptedCost := within == Accepted && own.Verdict == Same
+	if within == Better || acceptedCost {
 		own.Verdict = within
 	}
 	return own

@@ -93,9 +93,9 @@ func outcomes(was, again *result.Result) table.Table {
 	return t
 }
 
-// ratio returns b/a. It returns nil if a is zero or either value is result.Never or endless.
+// ratio returns b/a. It returns nil if a is zero or either value is result.Never or noAnswer.
 func ratio(a, b float64) *float64 {
-	if min(a, b) < 0 || max(a, b) >= endless {
+	if min(a, b) < 0 || max(a, b) >= noAnswer {
 		return nil
 	}
 	return number(b / a)

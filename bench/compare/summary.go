@@ -118,7 +118,9 @@ func (r *Report) sayHowToAccept(p *table.Page) {
 	for _, m := range r.Metrics {
 		fails := m.Exact && m.Verdict == Worse
 		rose := m.Verdict == Info && m.Better == lower && m.B.Lo > m.A.Hi*(1+m.limit(r.Threshold))
-		failed = failed || fails && m.Gate
+		if fails && m.Gate {
+			failed = true
+		}
 		if fails || rose {
 			entries = appendNew(entries, m.gateName()+"=any")
 		}

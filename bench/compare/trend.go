@@ -67,7 +67,8 @@ type TrendRun struct {
 // commit names the source that the run measured: the user's own program if it used one, and paxbench otherwise. The
 // generator's commit says nothing about a running cluster or another system, so each such record stands for itself.
 func (r TrendRun) commit() string {
-	if r.Config.Cluster == bench.Remote || r.Config.System != "" && r.Program == nil {
+	otherSystem := r.Config.System != "" && r.Program == nil
+	if r.Config.Cluster == bench.Remote || otherSystem {
 		return r.Name
 	}
 	commit, version, modified := r.Env.Commit, r.Env.Version, r.Env.Modified

@@ -132,10 +132,13 @@ func (r *Report) weighDisturbance(s Sets, detect float64) {
 		t.bad, t.runs, unit, t.why))
 	for _, m := range r.Metrics {
 		of := metricNamed(m.Name)
-		unproved := s.moreDisturbed(0, of) || s.moreDisturbed(1, of) && m.Verdict == Unclear
+		mayHide := s.moreDisturbed(0, of)
+		mayCause := s.moreDisturbed(1, of) && m.Verdict == Unclear
+		unproved := mayHide || mayCause
+		passes := r.Verdict == OK || r.Cause == result.ByMachine
 		switch {
 		case !m.isTimedGate() || !unproved:
-		case (r.Verdict == OK || r.Cause == result.ByMachine) && m.bestCase() > m.limit(r.Threshold):
+		case passes && m.bestCase() > m.limit(r.Threshold):
 			r.Verdict = Inconclusive
 			r.Cause = result.BySetup // ByMachine would let a regression of any size pass a build
 			r.reason("%s is worse, but the machine disturbed B far more often than A; %s", m.Name, recordAgain)
@@ -146,10 +149,14 @@ func (r *Report) weighDisturbance(s Sets, detect float64) {
 				m.Name, recordAgain)
 		}
 	}
+	if r.Verdict != OK || quiet >= RunsMin {
+		return
+	}
 	first := slices.IndexFunc(r.Metrics, func(m Metric) bool { return m.isTimedGate() })
 	decided := first < 0 || r.Metrics[first].worstCase() <= max(detect, r.Metrics[first].limit(r.Threshold))
-	if r.Verdict == OK && quiet < RunsMin && r.Undecided != nil && !decided {
-		r.Verdict, r.Cause = Inconclusive, result.ByMachine
+	if r.Undecided != nil && !decided {
+		r.Verdict = Inconclusive
+		r.Cause = result.ByMachine
 		r.reason("the machine was too noisy to decide: %s", strings.Join(r.Undecided, ", "))
 	}
 }

@@ -218,7 +218,9 @@ func good(intervals []result.Interval, bound int64, offered float64) bool {
 	length, ops := int64(0), uint64(0)
 	var p99 []int64
 	for _, i := range intervals {
-		length, ops, p99 = length+i.Length, ops+i.Ops, append(p99, i.Ranked().P99)
+		length += i.Length
+		ops += i.Ops
+		p99 = append(p99, i.Ranked().P99)
 		if i.Ops == 0 {
 			return false
 		}

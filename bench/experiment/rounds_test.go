@@ -168,7 +168,7 @@ func TestWholeRounds(t *testing.T) {
 // would hide the worst one.
 func TestUnfinishedTime(t *testing.T) {
 	var rows []SweepRow
-	for i, outage := range []float64{1e6, 1e6, 1e6, 2e6, 2e6, never} {
+	for i, outage := range []float64{1e6, 1e6, 1e6, 2e6, 2e6, noAnswer} {
 		rows = append(rows, SweepRow{Settings: []Setting{{"nodes", []string{"3", "5"}[i/3]}}, Repeat: i%3 + 1,
 			Validity: result.OK, Ops: 100, More: map[string]float64{FigureUnavailable: outage}})
 	}

@@ -28,7 +28,7 @@ type SweepRow struct {
 	System   *result.System `json:"system,omitempty"`
 	Partial  bool           `json:"partial,omitempty"` // the run was interrupted, so the summaries leave it out
 	// More holds the figures that have no field of their own, under the keys of Summary.Figures. That includes the
-	// percentiles that unanswered operations raise above those of Response.
+	// percentiles that unanswered operations have raised, because Response covers only the answered ones.
 	More map[string]float64 `json:"more,omitempty"`
 
 	// Run is the full record, from which the other fields follow. It is nil if the run failed. An old or very large
@@ -113,7 +113,7 @@ func figuresOf(r *result.Result) map[string]float64 {
 	all := map[string]float64{}
 	for _, m := range result.Metrics() {
 		if v, ok := m.Of(r); ok {
-			all[m.Key] = min(v, never)
+			all[m.Key] = min(v, noAnswer)
 		}
 	}
 	for _, c := range r.Classes {

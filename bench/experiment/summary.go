@@ -40,12 +40,12 @@ const (
 	FigureGap         = "longest_gap_ns"
 )
 
-// never stands for a time that did not end within its run. Unlike result.Never, it sorts after all other times.
-const never = float64(result.NoAnswer)
+// noAnswer stands for a time that did not end within its run. Unlike result.Never, it sorts after all other times.
+const noAnswer = float64(result.NoAnswer)
 
 // Unfinished reports whether a value of a Figure stands for a time that did not end within its run. That includes a
 // median that averages such a time with another one.
-func Unfinished(v float64) bool { return v >= never/2 }
+func Unfinished(v float64) bool { return v >= noAnswer/2 }
 
 // FormatConfidence formats a confidence level as a percentage. It rounds down, so that it never overstates the level.
 func FormatConfidence(level float64) string { return fmt.Sprintf("%.0f%%", math.Floor(100*level)) }
@@ -93,7 +93,7 @@ func (f Figure) Format(key string) string {
 		if Unfinished(v) && (metric.NeedsFault || metric.Name == "unavailable") {
 			return "not within the run"
 		}
-		return metric.Unit.Format(min(v, never))
+		return metric.Unit.Format(min(v, noAnswer))
 	}
 	text, lo, hi := show(f.Median), show(f.Lo), show(f.Hi)
 	if lo != hi {

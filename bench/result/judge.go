@@ -30,8 +30,8 @@ var severity = []Cause{"", ByMachine, BySetup, BySystem}
 // busyCodes lists the reasons that set Judgement.Busy.
 var busyCodes = []reason.Code{reason.MachineBusy, reason.CPUStolen, reason.MachinePaused}
 
-// Judge says whether the given figures of the run can be used. Without any, it judges the run as a whole. It is the only
-// function that decides this, so that all commands agree.
+// Judge decides whether the given figures of the run can be used. Without any, it judges the run as a whole. It is the
+// only function that does so, so that all commands agree.
 func (r *Result) Judge(figures ...Metric) (j Judgement) {
 	weigh := func(cause Cause, why reason.Reason) {
 		j.Disturbed = j.Disturbed || cause == ByMachine

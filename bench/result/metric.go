@@ -178,7 +178,8 @@ func latency(name string) *Metric {
 			return float64(v), ""
 		}
 		h, err := r.Distribution(series)
-		if h == nil && r.LatencyOf(series).Count > 0 || err != nil {
+		missing := h == nil && r.LatencyOf(series).Count > 0
+		if missing || err != nil {
 			return 0, "the record has no histogram"
 		}
 		return float64(quantile(h, q, r.Unanswered(series))), ""

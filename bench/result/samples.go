@@ -63,7 +63,8 @@ func (r *Result) latencyFor(s SLO) Latency { return r.Ranked(r.seriesFor(s.metri
 
 // seriesFor returns the series that holds the named latencies. Without reads, the writes have no series of their own.
 func (r *Result) seriesFor(name string) string {
-	if name == "writes" && r.Config.Reads == 0 && r.Latency.Reads == nil && r.Throughput.FailedReads == 0 {
+	onlyWrites := r.Config.Reads == 0 && r.Latency.Reads == nil && r.Throughput.FailedReads == 0
+	if name == "writes" && onlyWrites {
 		return "response"
 	}
 	return name

@@ -83,7 +83,8 @@ func quantile(h *hdrhistogram.Histogram, q float64, unanswered int64) int64 {
 	if h == nil {
 		return NoAnswer
 	}
-	if q = answeredQuantile(q, h.TotalCount(), unanswered); q > 100 {
+	q = answeredQuantile(q, h.TotalCount(), unanswered)
+	if q > 100 {
 		return NoAnswer
 	}
 	return h.ValueAtQuantile(q)
