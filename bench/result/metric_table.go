@@ -64,6 +64,8 @@ var metrics = []Metric{
 
 	{Name: "failed", Key: "failed", Label: "failed", Table: mainTable, whole: ended, value: at("throughput.failed")},
 	{Name: "unknown", Key: "unknown", Label: "unknown", Table: mainTable, whole: ended, value: at("throughput.unknown")},
+
+	{Name: "pause_p99", Key: "pause_p99_ns", Label: "pauses in p99", Unit: Nanoseconds, value: pausesInP99},
 }
 
 // ofLatency completes the declaration of a metric that is named after a latency.

@@ -63,6 +63,14 @@ func (r *Result) pausedPercentiles() string {
 	return strings.Join(parts, ", ")
 }
 
+// pausesInP99 returns the part of p99 that the pauses account for.
+func pausesInP99(r *Result) (float64, string) {
+	if r.Pauses == nil {
+		return 0, "the machine's pauses were not measured"
+	}
+	return float64(min(r.Pauses.DelayP99, r.Ranked("response").P99)), ""
+}
+
 // pauseWords describes the pauses. It returns "" if none was seen.
 func (r *Result) pauseWords() string {
 	p := r.Pauses

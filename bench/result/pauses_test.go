@@ -86,3 +86,23 @@ func TestPausesInClosedLoop(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 }
+
+// TestPausesInP99 checks that a run without a witness is not taken for one without pauses.
+func TestPausesInP99(t *testing.T) {
+	metric, err := ParseMetric("pause_p99")
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := haltingLoad(8*time.Millisecond, 100*time.Millisecond)
+	if v, ok := metric.Of(New(l, load.Limits{})); ok {
+		t.Errorf("got %v without a witness", v)
+	}
+	l.Pauses = []time.Duration{}
+	if v, ok := metric.Of(New(l, load.Limits{})); !ok || v != 0 {
+		t.Errorf("got %v, %v without pauses", v, ok)
+	}
+	l.Pauses = slices.Repeat([]time.Duration{7 * time.Millisecond}, 100)
+	if v, _ := metric.Of(New(l, load.Limits{})); v < 6e6 || v > 7e6 {
+		t.Errorf("pauses of 7 ms in every 100 ms account for %v ns of p99", v)
+	}
+}
