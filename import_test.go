@@ -15,7 +15,7 @@ import (
 	"testing"
 )
 
-// floor is a set of directories with their subdirectories. The longest match decides which floor a package is on.
+// floor is one layer of the module. A package is on the floor that lists its directory, or else its nearest parent.
 type floor struct {
 	name string
 	dirs []string
@@ -41,20 +41,32 @@ var floors = []floor{
 	{"base", []string{"internal/base"}},
 }
 
-// stages orders the engine's duties and stages from the top down. Each imports only those of later rows, and the other
-// packages of its floor import none. To call upward, a stage declares an interface that package engine implements.
-var stages = [][]string{
-	in("engine/internal", "inspect"),
-	in("engine/internal", "addrbook", "certwatch", "checkup", "cpulimit", "handover", "headroom", "join", "monitor", "scrub",
-		"timewatch"),
-	in("engine/internal", "admission", "duty", "measure"),
-	in("engine/internal", "replica", "recovery"),
-	in("engine/internal", "apply", "forward", "server"),
-	in("engine/internal", "commit", "request", "session", "snapshotter"),
+// stages orders the packages in engine/internal, in rows from the top down. A package may import only from later rows.
+// A package in no row is a helper: it may import other helpers, but no stage. To call upward, a stage declares an
+// interface that package engine implements.
+type stages [][]string
+
+// stagesOf returns the order for the given packages. The duties need no entry: every package in engine/internal that
+// imports package duty is one.
+func stagesOf(module string, units []unit) stages {
+	var duties []string
+	for _, u := range units {
+		if !u.test && path.Dir(u.dir) == "engine/internal" && slices.Contains(u.imports, module+"/engine/internal/duty") {
+			duties = append(duties, u.dir)
+		}
+	}
+	return stages{
+		in("engine/internal", "inspect"),
+		duties,
+		in("engine/internal", "admission", "duty", "measure"),
+		in("engine/internal", "replica", "recovery"),
+		in("engine/internal", "apply", "forward", "server"),
+		in("engine/internal", "commit", "request", "session", "snapshotter"),
+	}
 }
 
-// bans lists the design decisions that the floors do not express. No package in from imports a package in to, unless
-// both are in the same directory of from. Tests are exempt.
+// bans lists the imports that the floors allow but the design forbids. A package under a directory in from must not import
+// a package under a directory in to. Imports within one directory of from are allowed, and tests are exempt.
 var bans = []struct {
 	from, to []string
 	why      string
@@ -80,8 +92,8 @@ var bans = []struct {
 		"users copy the examples"},
 }
 
-// pure lists all that the core and the sessions may import. With a clock, a goroutine, a lock, I/O or randomness, they
-// would no longer be functions of their inputs, and a simulator run could not be replayed. Tests are exempt.
+// pure maps each deterministic package to the only packages that it may import. If one used a clock, a goroutine, a lock,
+// I/O or randomness, a simulator run could not be replayed. Tests are exempt.
 var pure = map[string][]string{
 	"engine/paxos":            slices.Concat(pureImports, in("internal", "base/doubt", "base/feature", "base/hidden", "remedy")),
 	"internal/remedy":         slices.Concat(pureImports, []string{"internal/base/doubt", "internal/base/feature"}),
@@ -95,8 +107,8 @@ var pureImports = []string{
 	"strconv", "strings", "unicode", "unicode/utf8", "wire", "wire/plant",
 }
 
-// modules lists the other modules, and the directories that may import each. Programs that embed the engine link
-// these modules too, and they choose their own metrics library and store. Tests may import any module.
+// modules maps each third-party module to the directories that may import it. This keeps a program that embeds the engine
+// from linking a metrics library or a store that it has not chosen. Tests may import any module.
 var modules = map[string][]string{
 	"github.com/HdrHistogram/hdrhistogram-go": {"engine", "bench", "cmd"},
 	"github.com/anishathalye/porcupine":       {"engine/history/judge"},
@@ -141,16 +153,17 @@ type unit struct {
 
 // TestImportRules checks every import against the rules above, which would otherwise erode one import at a time.
 //
-// It parses the sources instead of asking "go list -deps". It thus sees the files of other systems and build tags, and
-// its result is not taken from the cache after an import has changed.
+// It parses the sources instead of asking "go list -deps". That covers the files of every operating system and build tag,
+// and makes "go test" discard its cached result when an import changes.
 func TestImportRules(t *testing.T) {
 	module := modulePath(t)
 	units := readUnits(t)
 	if len(units) < 5 {
 		t.Fatalf("only %d packages found", len(units))
 	}
+	order := stagesOf(module, units)
 	for _, u := range units {
-		for _, v := range violations(module, u) {
+		for _, v := range violations(module, order, u) {
 			t.Error(v)
 		}
 	}
@@ -159,6 +172,13 @@ func TestImportRules(t *testing.T) {
 // TestImportRulesCanFail checks the checker. A made-up import breaks each rule, and the allowed imports must pass.
 func TestImportRulesCanFail(t *testing.T) {
 	const code, test = false, true
+	seesNode := []string{"m/engine/internal/duty"}
+	order := stagesOf("m", []unit{
+		{"engine/internal/newduty", code, seesNode},
+		{"engine/internal/scrub", code, seesNode},
+		{"engine/internal/inspect", code, seesNode},
+		{"engine/internal/flow", test, seesNode},
+	})
 	for _, c := range []struct {
 		dir      string
 		test     bool
@@ -189,6 +209,10 @@ func TestImportRulesCanFail(t *testing.T) {
 		{"engine/internal/apply", code, "m/engine/internal/replica", "stages"},
 		{"engine/internal/server", code, "m/engine/internal/apply", "stages"},
 		{"engine/internal/flow", code, "m/engine/internal/request", "stages"},
+		{"engine/internal/newduty", code, "m/engine/internal/admission", ""},
+		{"engine/internal/newduty", code, "m/engine/internal/scrub", "stages"},
+		{"engine/internal/admission", code, "m/engine/internal/newduty", "stages"},
+		{"engine/internal/inspect", code, "m/engine/internal/newduty", ""},
 
 		{"engine/wal", code, "m/engine/wal/vfs", ""},
 		{"engine/wal", code, "m/engine/paxos", "independent"},
@@ -215,7 +239,7 @@ func TestImportRulesCanFail(t *testing.T) {
 		{"bench", code, "example.org/new", "modules"},
 		{"bench", test, "example.org/new", ""},
 	} {
-		got := strings.Join(violations("m", unit{c.dir, c.test, []string{c.imported}}), "\n")
+		got := strings.Join(violations("m", order, unit{c.dir, c.test, []string{c.imported}}), "\n")
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s imports %s: got %q, want %q", c.dir, c.imported, got, c.want)
 		}
@@ -249,7 +273,7 @@ func TestFloorsAreDrawn(t *testing.T) {
 }
 
 // violations returns a line for each import of u that the rules do not allow.
-func violations(module string, u unit) []string {
+func violations(module string, order stages, u unit) []string {
 	if u.dir == "." {
 		return nil
 	}
@@ -268,7 +292,7 @@ func violations(module string, u unit) []string {
 		case !u.test && impure(u.dir, imp):
 			why = "it must stay pure"
 		case ours:
-			why = checkOurs(u, imp)
+			why = checkOurs(order, u, imp)
 		case !u.test && !mayUseModule(u.dir, imp):
 			why = "the table of modules does not allow it"
 		}
@@ -280,7 +304,7 @@ func violations(module string, u unit) []string {
 }
 
 // checkOurs returns why u must not import the package in dir, or "" if it may.
-func checkOurs(u unit, dir string) string {
+func checkOurs(order stages, u unit, dir string) string {
 	from, to := floorOf(u.dir), floorOf(dir)
 	if to < 0 {
 		return "that package is on no floor"
@@ -291,7 +315,7 @@ func checkOurs(u unit, dir string) string {
 	if u.test {
 		return ""
 	}
-	if from == to && stageOf(dir) < len(stages) && stageOf(dir) <= stageOf(u.dir) {
+	if from == to && order.row(dir) < len(order) && order.row(dir) <= order.row(u.dir) {
 		return "that breaks the order of the stages"
 	}
 	for _, ban := range bans {
@@ -323,17 +347,17 @@ func floorOf(dir string) int {
 	return -1
 }
 
-// stageOf returns the row in stages of the package in dir, or len(stages) if it is not a stage.
-func stageOf(dir string) int {
-	for i, row := range stages {
+// row returns the first row that has the package in dir, or len(s) if none has it.
+func (s stages) row(dir string) int {
+	for i, row := range s {
 		if slices.Contains(row, dir) {
 			return i
 		}
 	}
-	return len(stages)
+	return len(s)
 }
 
-// impure reports whether the package in dir must be pure, and imp is not.
+// impure reports whether the table pure forbids the package in dir to import imp.
 func impure(dir, imp string) bool {
 	const suite = "engine/paxos/conform" // it reads its cases from files
 	if under(dir, suite) {
