@@ -33,14 +33,10 @@ func (t *Typed) publish() {
 }
 
 // Edited reports whether the state machine is typed, and its build seems to be another than the log was written for.
-func (t *Typed) Edited() bool { return t.sm != nil && t.build.edited.Load() }
+func (t *Typed) Edited() bool { return t.build.edited.Load() }
 
 // AcceptBuild lets an edited build take snapshots.
-func (t *Typed) AcceptBuild() {
-	if t.sm != nil {
-		t.build.accepted.Store(true)
-	}
-}
+func (t *Typed) AcceptBuild() { t.build.accepted.Store(true) }
 
 // RefuseBuild stops the node.
 func (t *Typed) RefuseBuild(why error) {

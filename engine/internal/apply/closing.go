@@ -15,14 +15,17 @@ func (t *Typed) SavesAtClose() bool {
 	if t.sm == nil || replays || t.a.Version() < t.a.c.Version {
 		return false
 	}
-	return !t.Edited() || t.build.accepted.Load() && t.Objection() == nil
+	if !t.Edited() {
+		return true
+	}
+	return t.build.accepted.Load() && t.Objection() == nil
 }
 
-// BeginClose keeps the leader of a typed state machine from proposing any further batch.
+// BeginClose keeps the leader from proposing any further batch. Call it only if SavesAtClose is true.
 func (t *Typed) BeginClose() { t.closing.Store(true) }
 
 // Closing reports whether BeginClose has been called.
-func (t *Typed) Closing() bool { return t.sm != nil && t.closing.Load() }
+func (t *Typed) Closing() bool { return t.closing.Load() }
 
 // Close releases a typed state, if there is one. If save is set, it first takes a snapshot. The applier and the
 // snapshot writer must have stopped.

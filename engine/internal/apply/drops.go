@@ -39,11 +39,7 @@ func (d *drops) executed(slot wire.Slot) {
 // LeftInFlight says that the slots after the loaded snapshot, up to last, were not chosen when the node stopped cleanly.
 // They need no confirmation: a node that has acknowledged one has it in its own last snapshot, which is compared before
 // the rise. Call it before the first Step.
-func (t *Typed) LeftInFlight(last wire.Slot) {
-	if t.sm != nil {
-		t.drops.leftInFlight = last
-	}
-}
+func (t *Typed) LeftInFlight(last wire.Slot) { t.drops.leftInFlight = last }
 
 type drop struct {
 	upkeep.Drop
@@ -69,19 +65,14 @@ func (t *Typed) noteDrop(search bool) {
 
 // Dropped describes the first value that the replica has dropped, if any.
 func (t *Typed) Dropped() upkeep.Drop {
-	if t.sm != nil {
-		if d := t.drops.first.Load(); d != nil {
-			return d.Drop
-		}
+	if d := t.drops.first.Load(); d != nil {
+		return d.Drop
 	}
 	return upkeep.Drop{}
 }
 
 // Matched notes that a peer had the same state at a slot. Calls must not overlap.
 func (t *Typed) Matched(slot wire.Slot) {
-	if t.sm == nil {
-		return
-	}
 	// Exempt replicas send their hashes although nothing has confirmed them.
 	if d := &t.drops; !d.exempt.Load() && uint64(slot) >= d.strictFrom.Load() {
 		d.matched.Store(max(d.matched.Load(), uint64(slot)))
@@ -90,9 +81,6 @@ func (t *Typed) Matched(slot wire.Slot) {
 
 // Unconfirmed reports whether the state must match a peer's before it can be trusted.
 func (t *Typed) Unconfirmed() bool {
-	if t.sm == nil {
-		return false
-	}
 	d := &t.drops
 	first := d.first.Load()
 	excused := d.exempt.Load() || d.leftover.Load()

@@ -50,15 +50,10 @@ var errNotTyped = errors.New("the data has the schema of a typed state machine, 
 	"set Config.NewStateMachine to App.NewStateMachine, without a wrapper")
 
 // Schema returns this build's schema, or nil if the state machine has none.
-func (t *Typed) Schema() []byte {
-	if t.sm == nil {
-		return nil
-	}
-	return t.schema
-}
+func (t *Typed) Schema() []byte { return t.schema }
 
 // hasSchema reports whether the state holds the schema of the version in force.
-func (t *Typed) hasSchema() bool { return t.sm != nil && t.recorded.Load() }
+func (t *Typed) hasSchema() bool { return t.recorded.Load() }
 
 // LacksSchema reports whether this build's schema has yet to be recorded.
 func (t *Typed) LacksSchema() bool {

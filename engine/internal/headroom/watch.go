@@ -23,7 +23,6 @@ const (
 // Watch measures a node's memory and disk, frees what it can, and passes the node's capacity to ceilings.
 type Watch struct {
 	n         *duty.Node
-	warnOnly  bool
 	ceilings  ceilings
 	resources atomic.Pointer[[]health.Resource]
 
@@ -49,7 +48,7 @@ type Config struct {
 
 // NewWatch returns the watch of a node. It measures nothing until Step or Run is called.
 func NewWatch(n *duty.Node, c Config) *Watch {
-	w := &Watch{n: n, warnOnly: c.WarnOnly}
+	w := &Watch{n: n}
 	w.ceilings.n = n
 	w.ceilings.level = c.Level
 	w.memory.warnOnly = c.WarnOnly
@@ -106,7 +105,7 @@ func (w *Watch) Step() {
 	if w.disk.last.Critical() && onDisk > 0 {
 		own.Capacity = Critical
 	}
-	if w.warnOnly { // asking still makes the leader purge old receipts
+	if w.disk.c.WarnOnly { // asking still makes the leader purge old receipts
 		own = Report{Capacity: Unlimited, Asks: own.Capacity != Unlimited}
 	}
 	w.ceilings.step(own)
@@ -199,7 +198,9 @@ func (w *Watch) GroupsAtCeiling() (count int) {
 func (w *Watch) MakeRoomToStart() {
 	n := w.n
 	if d, ok := w.disk.volumes(n).Fullest(); ok && d.Critical() {
-		w.disk.releaseBallast(n)
+		if w.disk.ballast.Release() {
+			n.Log.Warn("the disk is full: this node has removed its file \"ballast\", so that data can still be deleted")
+		}
 		n.WAL.LimitSegments(SegmentLimit(d.LogLimit(true)))
 	}
 }

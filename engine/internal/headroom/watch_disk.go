@@ -21,12 +21,6 @@ type diskWatch struct {
 	urgedAt uint64 // the bytes that the log had written when freeing was last urgent
 }
 
-func (w *diskWatch) releaseBallast(n *duty.Node) {
-	if w.ballast.Release() {
-		n.Log.Warn("the disk is full: this node has removed its file \"ballast\", so that data can still be deleted")
-	}
-}
-
 // busyGroups is the most groups that share the limit on the log. If more are busy, package monitor bounds their total.
 const busyGroups = 8
 
