@@ -223,7 +223,8 @@ func readCPULimit(w *cpulimit.Watch) CPULimit {
 func (n *Node) readMetrics(m *Metrics, reset bool) {
 	w, t := n.wal.Stats(), n.net.Stats()
 	m.Fsyncs, m.WALBytes, m.WALRecords = w.Fsyncs, w.Bytes, w.Records
-	m.LogWaits, m.LogWaitNanos = n.waiting.Times.Load(), n.waiting.Nanos.Load()
+	m.LogWaits = n.waiting.Times.Load()
+	m.LogWaitNanos = n.waiting.Nanos.Load()
 	m.Fsync = Latency(n.disk.Fsync.Read(reset))
 	m.NetBytesSent = t.BytesSent + t.ClientBytesSent
 	m.MessagesSent = t.FramesSent + t.ClientFramesSent

@@ -125,7 +125,8 @@ func (h serverHost) Welcome(id wire.GroupID) []byte {
 			w.Forwards = !st.Removed && st.Suspect == "" && !st.Behind
 		}
 	}
-	w.Founding, w.Short = n.ClusterUUID(), n.waiting.Short()
+	w.Founding = n.ClusterUUID()
+	w.Short = n.waiting.Short()
 	cached := &n.welcomes[w.Leader%wire.NodeID(len(n.welcomes))]
 	if c := cached.Load(); c != nil && c.Leader == w.Leader && c.Short == w.Short && c.Founding == w.Founding &&
 		c.Forwards == w.Forwards && c.SlowQueries == w.SlowQueries && c.Recovering == w.Recovering &&

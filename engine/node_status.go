@@ -90,7 +90,8 @@ func (f *fileFacts) read(n *Node, s *NodeStatus) {
 	s.DiskFree, s.DiskSize = f.free.Load(), f.size.Load()
 	certificate, from, until := n.certificate.Status()
 	s.Certificate = (*CertificateStatus)(certificate)
-	s.CertificateFrom, s.CertificateUntil = from, until
+	s.CertificateFrom = from
+	s.CertificateUntil = until
 }
 
 func (f *fileFacts) ask(n *Node) {

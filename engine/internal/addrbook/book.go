@@ -133,7 +133,10 @@ func (b *Book) expectsPeer(id wire.NodeID) bool {
 	_, listed := b.c.Members[id]
 	return slices.ContainsFunc(b.n.Groups, func(g *duty.Group) bool {
 		m := g.Loop.Members()
-		return m.Hears(id) || listed && !m.Newest().Removes(id)
+		if m.Hears(id) {
+			return true
+		}
+		return listed && !m.Newest().Removes(id)
 	})
 }
 
@@ -168,14 +171,20 @@ func (b *Book) dialOrder(id wire.NodeID) (addrs []string) {
 
 // Addr returns the address at which clients can reach a node, or "" if it is unknown.
 func (b *Book) Addr(g wire.GroupID, id wire.NodeID) string {
-	logged, given := b.get(g, id), b.c.Members[id]
+	logged := b.get(g, id)
+	given := b.c.Members[id]
 	switch {
 	case logged == "":
 		return given
-	case logged != given && given != "" && b.tcp != nil && b.c.PeerAddrs[id] == "" && b.tcp.PeerAddr(id) == given:
+	case logged != given && given != "" && b.connectedAt(id, given):
 		return given // the peer is dialed at its Config.Members address, so the one in the log is stale
 	}
 	return logged
+}
+
+// connectedAt reports whether the TCP transport reaches a peer at addr, without an override from Config.PeerAddrs.
+func (b *Book) connectedAt(id wire.NodeID, addr string) bool {
+	return b.tcp != nil && b.c.PeerAddrs[id] == "" && b.tcp.PeerAddr(id) == addr
 }
 
 // Members returns the addresses at which clients reach the members.

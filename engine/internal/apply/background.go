@@ -44,9 +44,13 @@ func (r *Reader) slow(req []byte) bool {
 // startQueries starts the queued queries in order, as far as their limits allow. It fails the obsolete ones at the
 // front regardless. Behind a query that hangs, they would otherwise use up Limits.ClientBytes, which commands need too.
 func (r *Reader) startQueries() {
-	for len(r.queued) > 0 && (len(r.running) < r.queued[0].limit || r.obsolete(r.queued[0].q)) {
+	for len(r.queued) > 0 {
 		b := r.queued[0]
-		r.queued[0], r.queued = nil, r.queued[1:]
+		if len(r.running) >= b.limit && !r.obsolete(b.q) {
+			return
+		}
+		r.queued[0] = nil
+		r.queued = r.queued[1:]
 		switch q := b.q; {
 		case r.a.dead || r.a.stopped:
 			q.Fail(r.a.requests, wire.StatusClosed)
@@ -67,7 +71,9 @@ func (r *Reader) start(b *backgroundQuery) {
 	r.a.enter(callQuery)
 	r.protect(&b.err, func() { finish = r.concurrent.BeginQuery(req) })
 	r.a.enter(callNone)
-	b.slot, b.buf, r.running = r.a.applied, wire.Get(cap(r.answer)), append(r.running, b)
+	b.slot = r.a.applied
+	b.buf = wire.Get(cap(r.answer))
+	r.running = append(r.running, b)
 	b.run = sync.OnceFunc(func() {
 		if b.err == nil {
 			r.protect(&b.err, func() { b.body, b.err = finish(b.buf.Bytes()) })
@@ -90,8 +96,10 @@ func (r *Reader) awaitQueries() {
 // deliver completes a query whose function has returned.
 func (r *Reader) deliver(b *backgroundQuery) {
 	r.running = slices.DeleteFunc(r.running, func(other *backgroundQuery) bool { return other == b })
-	r.out, r.concurrency = wire.Answer{Slot: b.slot}, 0
-	if r.growAnswer(b.body); b.q.Count > 0 {
+	r.out = wire.Answer{Slot: b.slot}
+	r.concurrency = 0
+	r.growAnswer(b.body)
+	if b.q.Count > 0 {
 		r.answers = r.answers[:0]
 		r.appendAnswer(b.q, b.body, b.err)
 		r.out.Body = r.answers

@@ -45,7 +45,8 @@ func (ds *Digests) serve() {
 	waiting := ds.waiting[:0]
 	for _, q := range ds.waiting {
 		if q.seen != ds.a.applied || q.giveUp == 0 {
-			q.seen, q.giveUp = ds.a.applied, ds.a.host.Now()+digestWait
+			q.seen = ds.a.applied
+			q.giveUp = ds.a.host.Now() + digestWait
 		}
 		switch {
 		case q.slot == ds.a.applied:
@@ -84,7 +85,8 @@ func (ds *Digests) digest(done chan<- health.Digest) {
 	if ds.a.store != nil && !ds.a.dead {
 		ds.a.stopOn(ds.a.store.commit(true))
 	}
-	if ds.a.dead || ds.a.store != nil && ds.a.store.last.slot < ds.a.applied {
+	uncommitted := ds.a.store != nil && ds.a.store.last.slot < ds.a.applied
+	if ds.a.dead || uncommitted {
 		done <- d
 		return
 	}

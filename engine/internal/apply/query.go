@@ -46,7 +46,9 @@ func (r *Reader) leased(q *request.Query) {
 	}
 	if q.From > r.a.applied {
 		b := request.GetReadBatch()
-		b.Queries, b.Slot, b.ByLease = append(b.Queries, q), q.From, true
+		b.Queries = append(b.Queries, q)
+		b.Slot = q.From
+		b.ByLease = true
 		r.waiting = append(r.waiting, b)
 		return
 	}
@@ -82,7 +84,7 @@ func (r *Reader) answerReads(b *request.ReadBatch) {
 		switch {
 		case b.ByLease:
 			r.byLease(q)
-		case r.a.store == nil || !q.Barrier() || q.Abandoned() || r.a.store.commitUpTo(b.Slot):
+		case !r.needsCommit(q) || r.a.store.commitUpTo(b.Slot):
 			r.answerQuery(q, b.Epoch)
 		case r.a.dead:
 			q.Fail(r.a.requests, wire.StatusClosed)
@@ -91,6 +93,11 @@ func (r *Reader) answerReads(b *request.ReadBatch) {
 		}
 	}
 	request.PutReadBatch(b)
+}
+
+// needsCommit reports whether the store must commit before q is answered.
+func (r *Reader) needsCommit(q *request.Query) bool {
+	return r.a.store != nil && q.Barrier() && !q.Abandoned()
 }
 
 func (r *Reader) answerQuery(q *request.Query, epoch wire.Ballot) {
@@ -120,7 +127,10 @@ func (r *Reader) finish(q *request.Query, epoch wire.Ballot) {
 
 // obsolete reports whether the deadline of q has passed or its callers have gone.
 func (r *Reader) obsolete(q *request.Query) bool {
-	return q.Abandoned() || q.Until != 0 && q.Expired(r.a.host.Now())
+	if q.Abandoned() {
+		return true
+	}
+	return q.Until != 0 && q.Expired(r.a.host.Now())
 }
 
 // expire fails q if it is obsolete, and reports whether it did so.
@@ -136,7 +146,8 @@ func (r *Reader) expire(q *request.Query) bool {
 // read queries the state machine and stores the answer in r.out. The answer's body is valid until the next call.
 // The query must be sealed.
 func (r *Reader) read(q *request.Query) {
-	r.out, r.concurrency = wire.Answer{Slot: r.a.applied}, 0
+	r.out = wire.Answer{Slot: r.a.applied}
+	r.concurrency = 0
 	if q.Barrier() {
 		q.Covered = q.Count
 		return

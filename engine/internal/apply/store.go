@@ -98,10 +98,13 @@ func (st *store) commit(wait bool) error {
 		head := frozen{members: AppendMembers(nil, st.a.members, st.a.uuid, st.a.Version()), sessions: st.a.sessions.View(),
 			observed: st.a.observed()}
 		mark, ok := st.a.snapshots.Checkpoint(st.a.position(), head.encodeHead)
-		if head.sessions.Release(); !ok {
+		head.sessions.Release()
+		if !ok {
 			return nil
 		}
-		st.previous, st.last, st.commands = st.last, commit{st.a.applied, mark.String()}, st.a.sessions.Commands
+		st.previous = st.last
+		st.last = commit{st.a.applied, mark.String()}
+		st.commands = st.a.sessions.Commands
 		st.rawBytes = 0
 		st.migrated = false
 		if err := st.callCommit(); err != nil {
@@ -122,7 +125,8 @@ func (st *store) commit(wait bool) error {
 // durable. A barrier needs that, because its caller may read the store outside the open transaction.
 func (st *store) commitUpTo(s wire.Slot) bool {
 	durable := func() bool {
-		return st.a.snapshots.CommittedSlot() >= s || st.finished && st.commands == st.a.sessions.Commands && !st.migrated
+		unchanged := st.finished && st.commands == st.a.sessions.Commands && !st.migrated
+		return st.a.snapshots.CommittedSlot() >= s || unchanged
 	}
 	if !st.a.dead && !durable() && !st.a.snapshots.CheckpointFailed() {
 		st.a.stopOn(st.commit(true))
@@ -141,7 +145,8 @@ func (st *store) callCommit() error {
 	} else if err != nil {
 		return fmt.Errorf("engine: DiskStateMachine.Commit of slot %d: %w", st.last.slot, err)
 	}
-	if st.finished = durable == st.last.mark; st.finished {
+	st.finished = durable == st.last.mark
+	if st.finished {
 		st.a.snapshots.Committed(st.last.slot, false)
 	} else if durable == st.previous.mark && durable != "" {
 		st.a.snapshots.Committed(st.previous.slot, false)
@@ -154,12 +159,16 @@ func (st *store) callCommit() error {
 
 // commitIfDue commits if enough has been applied since the last commit. retry permits repeating a failed checkpoint.
 func (st *store) commitIfDue(retry bool) {
-	if !st.a.dead && st.migrated && (retry || !st.a.snapshots.CheckpointFailed()) {
+	if st.a.dead {
+		return
+	}
+	if st.migrated && (retry || !st.a.snapshots.CheckpointFailed()) {
 		st.a.stopOn(st.commit(true))
 	}
 	if !st.a.dead && st.a.snapshots.CommitDue(st.a.sessions.Commands-st.commands, st.rawBytes, retry) {
 		// A deleted store keeps its writes in memory. If that ran out, the last copy of the state could be lost.
-		st.a.dead, st.paused = st.deleted, st.deleted
+		st.a.dead = st.deleted
+		st.paused = st.deleted
 		st.a.stopOn(st.commit(false))
 	}
 }
@@ -172,7 +181,9 @@ func (st *store) maintain(it *item) {
 		st.a.snapshots.RemoveUnused()
 		return
 	}
-	if st.a.stopOn(st.commit(true)); st.a.dead || st.last.slot < st.a.applied && !st.deleted {
+	st.a.stopOn(st.commit(true))
+	uncommitted := st.last.slot < st.a.applied && !st.deleted
+	if st.a.dead || uncommitted {
 		return
 	}
 	if it.vacate && !st.deleted {

@@ -112,10 +112,12 @@ func (w *Watch) Status() (s *Status, from, until int64) {
 	s = &Status{Problem: errorText(last.Problem), Refused: errorText(last.Refused),
 		Chain: fingerprints(slices.Concat(last.Chains...)), Trusts: fingerprints(last.Trusted)}
 	if c := last.Certificate; c != nil {
-		from, until = c.NotBefore.Unix(), c.NotAfter.Unix()
+		from = c.NotBefore.Unix()
+		until = c.NotAfter.Unix()
 	}
 	if a := last.Authority(); a != nil {
-		s.AuthorityFrom, s.AuthorityUntil = a.NotBefore.Unix(), a.NotAfter.Unix()
+		s.AuthorityFrom = a.NotBefore.Unix()
+		s.AuthorityUntil = a.NotAfter.Unix()
 	}
 	return s, from, until
 }

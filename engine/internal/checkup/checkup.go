@@ -55,10 +55,14 @@ func (c *Checkup) Report() *health.Report {
 	}
 	verdict := doubt.Intact
 	for i, g := range c.Node.Groups {
-		of, p := &r.Groups[i], g.Loop.Members()
-		of.Members, of.Changing = p.Newest().Slot, len(p.Configs) > 1 || g.Loop.Changing() != nil
+		of := &r.Groups[i]
+		p := g.Loop.Members()
+		of.Members = p.Newest().Slot
+		of.Changing = len(p.Configs) > 1 || g.Loop.Changing() != nil
 		// Only voters count, because a read replica always reports that the membership has changed.
-		r.Changed = r.Changed || p.Changed && p.Newest().Has(c.Node.ID)
+		if p.Changed && p.Newest().Has(c.Node.ID) {
+			r.Changed = true
+		}
 		r.NeedsAll = r.NeedsAll || g.Loop.Situation().NeedsAll
 		verdict = max(verdict, g.Loop.Verdict())
 		c.addQuorums(g, &r.Quorums)
@@ -68,7 +72,8 @@ func (c *Checkup) Report() *health.Report {
 		wait.Add(1)
 		g.Applier.Status.ReadState(func(st *apply.State, busy string) {
 			defer wait.Done()
-			if of.Busy = busy; st != nil && !c.Node.IsAuxiliary() {
+			of.Busy = busy
+			if st != nil && !c.Node.IsAuxiliary() {
 				wait.Add(1)
 				g.Applier.Hashes.Samples(func(samples []health.Sample) {
 					of.Samples = samples
@@ -137,12 +142,14 @@ func (c *Checkup) Lags() map[wire.NodeID]health.Lag {
 // storeReport returns the size of the node's states.
 func (c *Checkup) storeReport() (r health.Store) {
 	for _, g := range c.Node.Groups {
-		s, files := g.Applier.Sizes.StateSize(), uint64(0)
+		s := g.Applier.Sizes.StateSize()
 		if g.Store != nil {
-			files = uint64(g.Store.Bytes.Load())
+			r.DiskBytes += uint64(g.Store.Bytes.Load())
 		}
-		r.Bytes, r.QuotaBytes, r.DiskBytes = r.Bytes+s.Bytes, r.QuotaBytes+s.Quota, r.DiskBytes+files
-		r.Keys, r.DeletedKeys = r.Keys+s.Keys, r.DeletedKeys+s.DeletedKeys
+		r.Bytes += s.Bytes
+		r.QuotaBytes += s.Quota
+		r.Keys += s.Keys
+		r.DeletedKeys += s.DeletedKeys
 		if s.Quota > 0 {
 			r.QuotaUsed = max(r.QuotaUsed, float64(s.Bytes)/float64(s.Quota))
 		}

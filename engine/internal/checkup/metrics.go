@@ -45,7 +45,8 @@ func (c *Checkup) MeasurePeers(m *measure.List) {
 	c.measureMismatches(m)
 	m.Gauge("divergent_replicas", float64(c.Admission.Divergent()),
 		"Replicas on other nodes whose state or results differ from this node's.")
-	peers, unreachable := c.Node.Peers(), 0
+	peers := c.Node.Peers()
+	unreachable := 0
 	for _, id := range peers {
 		if c.TCP != nil && c.TCP.PeerAddr(id) == "" {
 			unreachable++

@@ -36,7 +36,8 @@ func (c *Collector) step(g *Gauge, m *MemoryMeter, w Work, collect func(urgent b
 	urgent := m.Garbage > g.Reserve/2 && g.Free-m.Garbage < g.Reserve/4
 	shrunk := g.Scarce && c.peak-w.State > g.Size/32
 	full := g.Full && m.Used > g.Size/8 // otherwise other processes have taken the memory
-	due := urgent || allowed && (shrunk || full)
+	worthwhile := allowed && (shrunk || full)
+	due := urgent || worthwhile
 	if due && collect(urgent) && !w.Repacking {
 		c.forced++
 		c.peak = w.State

@@ -114,7 +114,8 @@ func (c *ceilings) propose(room Range, all bool, now int64) {
 	}
 	purges := c.level() >= feature.ReceiptExpiry
 	for i, g := range n.Groups {
-		proposes := all || n.Mode == paxos.ModeMulti && n.Leads(g)
+		leads := n.Mode == paxos.ModeMulti && n.Leads(g)
+		proposes := all || leads
 		if !proposes || !g.Applier.Sizes.Bounded() {
 			continue
 		}

@@ -49,7 +49,8 @@ func (w *memoryWatch) save(n *duty.Node) {
 	for i, g := range n.Groups {
 		s := &w.groups[i]
 		w.saving = w.saving || s.worked.Load()
-		changed := tight != s.tight || tight && s.applied != g.Applier.Applied()
+		written := tight && s.applied != g.Applier.Applied()
+		changed := tight != s.tight || written
 		due := changed || s.worked.Load()
 		able := g.Store == nil && g.Applier.Sizes.Bounded()
 		if !due || !able || s.pending.Swap(true) {

@@ -77,7 +77,10 @@ func (m *Monitor) Up() []wire.NodeID { return m.peers.Up() }
 // NeedsHeartbeats reports whether a group that this node leads must not quiesce.
 func (m *Monitor) NeedsHeartbeats(g *duty.Group) bool {
 	beacon := wire.GroupID(m.beacon.Load())
-	return beacon == 0 || beacon == g.ID || g.ID == 1 || m.uuidConfirmed.Load() && !g.Applier.UUIDConfirmed()
+	if beacon == 0 || beacon == g.ID || g.ID == 1 {
+		return true
+	}
+	return m.uuidConfirmed.Load() && !g.Applier.UUIDConfirmed()
 }
 
 // PeerGone notifies all groups that a peer's process has exited. This is only a hint, and is dropped if a group's
@@ -177,7 +180,11 @@ func (m *Monitor) logLeaders(log *slog.Logger, now leaderCounts) {
 // pickBeacon keeps one of the groups that this node leads active, so that its heartbeats show the peers that the node
 // is up.
 func (m *Monitor) pickBeacon() {
-	if b := m.beacon.Load(); b != 0 && m.n.Leads(m.n.Groups[b-1]) || b == 0 && m.ticks%8 != 0 {
+	b := m.beacon.Load()
+	if b != 0 && m.n.Leads(m.n.Groups[b-1]) {
+		return
+	}
+	if b == 0 && m.ticks%8 != 0 {
 		return
 	}
 	i := slices.IndexFunc(m.n.Groups, m.n.Leads)

@@ -28,11 +28,13 @@ func (m *Monitor) vacate() {
 			continue
 		}
 		g := m.n.Groups[id-1]
-		if m.n.IsAuxiliary() || g.Snapshots.Fault() != "" && m.ticks%replica.SnapshotRetryTicks != 0 {
+		awaitsRetry := g.Snapshots.Fault() != "" && m.ticks%replica.SnapshotRetryTicks != 0
+		if m.n.IsAuxiliary() || awaitsRetry {
 			continue
 		}
 		if g.Applier.Vacate() {
-			if asked++; asked == vacateMax {
+			asked++
+			if asked == vacateMax {
 				return
 			}
 		}

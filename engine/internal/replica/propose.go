@@ -17,7 +17,11 @@ func (l *Loop) waits() bool {
 	if !l.leading || l.core.Yielding() {
 		return false
 	}
-	return l.held != nil || l.gathering && l.pacer.slotDue(l.now) || l.pacer.ready(l.now)
+	if l.held != nil {
+		return true
+	}
+	gatheredDue := l.gathering && l.pacer.slotDue(l.now)
+	return gatheredDue || l.pacer.ready(l.now)
 }
 
 // pump builds batches from the queued commands and proposes them, until no commands are ready or the limit on slots in

@@ -100,7 +100,8 @@ func (m *Tally) Restore(src io.Reader) error {
 	if err := json.NewDecoder(src).Decode(&v); err != nil {
 		return err
 	}
-	m.Counts, m.Hash = v.Counts, v.Hash
+	m.Counts = v.Counts
+	m.Hash = v.Hash
 	return nil
 }
 

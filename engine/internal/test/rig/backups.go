@@ -89,7 +89,8 @@ func (c *Cluster) Refounded(from ...wire.NodeID) (*Cluster, *engine.Refounding) 
 func (c *Cluster) Grow(id wire.NodeID) {
 	c.T.Helper()
 	ln := testcluster.Listen(c.T)
-	initialMembers, config := c.Members, c.Config
+	initialMembers := c.Members
+	config := c.Config
 	c.Config = func(cfg *engine.Config) {
 		config(cfg)
 		if cfg.Node == id { // the new node knows only one member
@@ -124,7 +125,8 @@ func (c *Cluster) BackUp(cmd string) (saved SavedBackup) {
 	c.T.Helper()
 	from := c.Commit(cmd)
 	at := from.Group(1).Status().Applied
-	n, dir := c.DialNode(ID(from)), c.T.TempDir()
+	n := c.DialNode(ID(from))
+	dir := c.T.TempDir()
 	for g := range wire.GroupID(ConfigOf(from).Groups) {
 		b, err := AskBackup(c.T, n, g+1, at)
 		file := ""
@@ -138,7 +140,8 @@ func (c *Cluster) BackUp(cmd string) (saved SavedBackup) {
 		if err != nil {
 			c.T.Fatal(err)
 		}
-		saved.Groups, saved.Files = append(saved.Groups, b), append(saved.Files, file)
+		saved.Groups = append(saved.Groups, b)
+		saved.Files = append(saved.Files, file)
 	}
 	return saved
 }
