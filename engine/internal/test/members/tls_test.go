@@ -114,7 +114,7 @@ func TestTLSRoles(t *testing.T) {
 		transport.RejectPlain:   nil,
 		transport.RejectNoCert:  nobody,
 		transport.RejectExpired: a.Holds(certs.Identity{Role: certs.Write}, -time.Minute),
-		transport.RejectAuthority: withRoots(rig.NewAuthority(t).Holds(certs.Identity{Role: certs.Write}, time.Hour),
+		transport.RejectAuthority: rig.WithRoots(rig.NewAuthority(t).Holds(certs.Identity{Role: certs.Write}, time.Hour),
 			as(certs.Write)),
 		transport.RejectIdentity: a.Holds(certs.Identity{Node: 2}, time.Hour),
 	} {
@@ -139,13 +139,6 @@ func TestTLSWithPlainNode(t *testing.T) {
 		!strings.Contains(err.Error(), "does not use TLS") {
 		t.Errorf("%v", err)
 	}
-}
-
-// withRoots returns a copy of c that trusts the same authorities as other.
-func withRoots(c, other *tls.Config) *tls.Config {
-	c = c.Clone()
-	c.GetConfigForClient, c.RootCAs, c.ClientCAs = nil, other.RootCAs, other.RootCAs
-	return c
 }
 
 // TestTLSPeers checks that neither a client's certificate nor another node's can be used to connect as a member.

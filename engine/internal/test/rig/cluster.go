@@ -139,6 +139,15 @@ func (c *Cluster) Propose(cmd string) string {
 	return string(result)
 }
 
+// DoInEveryGroup executes cmd once in each group, through the given node.
+func (c *Cluster) DoInEveryGroup(id wire.NodeID, cmd string) {
+	c.T.Helper()
+	for _, g := range Groups(c.Nodes[id]) {
+		_, err := g.Do(c.T.Context(), []byte(cmd))
+		c.Must(err)
+	}
+}
+
 // Equal waits until all running replicas of a group have the same state at the same slot, and returns it.
 func (c *Cluster) Equal(g wire.GroupID) (s engine.Status) {
 	c.T.Helper()

@@ -47,3 +47,10 @@ func (a *Authority) Holds(who certs.Identity, valid time.Duration) *tls.Config {
 	}
 	return c
 }
+
+// WithRoots returns a copy of c that trusts the same authorities as other.
+func WithRoots(c, other *tls.Config) *tls.Config {
+	c = c.Clone()
+	c.GetConfigForClient, c.RootCAs, c.ClientCAs = nil, other.RootCAs, other.RootCAs
+	return c
+}

@@ -2,6 +2,7 @@ package rig
 
 import (
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/duty"
 	"github.com/paxbench/paxbench/engine/internal/inspect"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -36,6 +37,16 @@ func Groups(n *engine.Node) (all []*engine.Group) {
 		all = append(all, n.Group(id+1))
 	}
 	return all
+}
+
+// View returns a duty.Node with the groups of a running node, for a test that creates a duty of its own. The test sets
+// the Host and the WAL if the duty uses them.
+func (c *Cluster) View(id wire.NodeID) *duty.Node {
+	n := &duty.Node{ID: id, Mode: ConfigOf(c.Nodes[id]).Mode, Log: c.Logger, Stopping: c.T.Context().Done()}
+	for _, g := range Groups(c.Nodes[id]) {
+		n.Groups = append(n.Groups, Stages(g).Group)
+	}
+	return n
 }
 
 // HomeFile is the file in a data directory that shows whether the directory is a copy.
