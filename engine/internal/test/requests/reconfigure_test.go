@@ -159,6 +159,7 @@ func TestEnsureMembersSurvivesTheLeader(t *testing.T) {
 
 // TestEnsureMembersSurvivesLostFrames drops each of the frames between the follower and the leader in turn.
 func TestEnsureMembersSurvivesLostFrames(t *testing.T) {
+	t.Parallel()
 	for lost := range int32(4) { // the request for the listing, the listing, the request for the change, and its reply
 		synctest.Test(t, func(t *testing.T) {
 			c := newGrowing(t, nothing)

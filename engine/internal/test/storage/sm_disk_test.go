@@ -71,6 +71,7 @@ func (b *books) SetTime(date time.Time) { b.date = date }
 
 // A state machine that narrowly misses an optional interface must get a warning, and must still start.
 func TestNearMissesAreReported(t *testing.T) {
+	t.Parallel()
 	for want, machines := range map[string][]engine.StateMachine{
 		"DiskStateMachine": {wrongCommit{}, &wrongCommit{}}, "Clocked": {books{}}, "": {closer{}, &books{}},
 	} {
