@@ -45,7 +45,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 
-.PHONY: help build cross portable arm64 newcomer test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses survivors recovery-mutants planted upgrade-test compose-test explore model bench run check results results-own results-grid results-gains results-cloud results-systems results-conditions results-filled report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test tags clean
+.PHONY: help build cross portable arm64 newcomer test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses survivors recovery-mutants planted upgrade-test compose-test explore model bench run check results results-own results-grid results-gains results-wire results-cloud results-systems results-conditions results-filled report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test tags clean
 
 # Each group of 'make help' has a title and a pattern for its targets. A target belongs to the first group that matches.
 HELP := Everyday=help|build|run|quick|test|lint|check|clean
@@ -275,7 +275,7 @@ PUBLISHED_PEERS := --cells do:16:1,do:16:256,block:16:16384,read:16:1,read:16:25
 # -j1 keeps the measurements from disturbing each other.
 results: ## record everything that is published, about 110 minutes; needs root and 'make systems'; see results/README.md
 	$(MAKE) -j1 $(WORK)/paxbench $(WORK)/peers.json $(WORK)/systems.json $(CONDITIONS:%=$(WORK)/%) $(WORK)/systems-filled.json \
-	  peers results-systems results-conditions results-filled results-own PEERFLAGS='$(PUBLISHED_PEERS) $(PEERFLAGS)'
+	  results-wire peers results-systems results-conditions results-filled results-own PEERFLAGS='$(PUBLISHED_PEERS) $(PEERFLAGS)'
 
 # record measures the experiments whose names start with the pattern $(1).
 record = $(WORK)/paxbench benchmarks $(RESULTS) --record $(WORK) --only '$(1)' --rounds $(ROUNDS) --flags '$(RESULTFLAGS)'
@@ -289,6 +289,10 @@ results-grid: $(WORK)/paxbench ## record only the cluster sizes against the faul
 
 results-gains: $(WORK)/paxbench .results/nogroupcommit ## record only the gains of batching, pipelining and group commit, about 4 minutes
 	$(call record,gains)
+
+results-wire: $(WORK)/paxbench ## record the allocations of the wire format, in seconds
+	{ echo "commit: $$(git rev-parse --short=12 HEAD)"; $(GO) test -run '^$$' -bench Wire -benchtime 100ms ./wire; } >$(WORK)/wire.txt
+	@cp $(WORK)/wire.txt $(RESULTS)
 
 results-systems: $(WORK)/systems.json ## record the comparison with etcd, NATS and ZooKeeper on this machine, about 32 minutes; needs root and 'make systems' (ROUNDS=5, SYSTEMFLAGS=more flags)
 	$(call publish,systems.json,$(WITHOUT_LOGS))

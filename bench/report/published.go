@@ -38,6 +38,7 @@ type Published struct {
 	groups  *experiment.GroupsRecord
 	systems []publishedSystems
 	filled  *systems.Record // nil if it has not been recorded
+	wire    *wireRecord     // nil if it has not been recorded
 }
 
 // PublishedExperiment is one experiment of a published set.
@@ -98,6 +99,9 @@ func ReadPublished(dir fs.FS) (*Published, error) {
 		return nil, err
 	}
 	if p.filled, err = readFilled(dir); err != nil {
+		return nil, err
+	}
+	if p.wire, err = readWire(dir); err != nil {
 		return nil, err
 	}
 	p.groups, err = ReadGroups(dir)

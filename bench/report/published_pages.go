@@ -44,12 +44,14 @@ func (p *Published) Pages(where string) Pages {
 	}
 	empty := b.Len()
 	p.writeGrid(&b, where, made.Plots)
-	p.writeSystems(&b, where, made.Plots)
+	p.writeTables(&b, where, made.Plots, curveTable)
+	p.writeSystems(&b, where)
 	p.writeFilled(&b, where)
 	p.writePeers(&b, where)
 	p.writeTables(&b, where, made.Plots, mainTables...)
+	p.writeWire(&b, where)
 	p.writeRuns(&b, where, made.Plots)
-	p.writeCurve(&b, where, made.Plots)
+	p.writeWindow(&b, where, made.Plots)
 	p.writeGroups(&b, where)
 	p.writeTables(&b, where, made.Plots, modesTable)
 	if b.Len() == empty {
@@ -127,6 +129,9 @@ func (p *Published) method(tables ...publishedTable) string {
 		"- A ratio compares runs of the same round. The rounds' ratios are combined by the Hodges-Lehmann estimator, or "+
 		"for libraries by their median.\n"+
 		"- \"Within noise\" means that a ratio's interval includes 1.\n"+
+		"- \"Pauses in p99\" estimates how much of that percentile the [whole machine was stopped]"+
+		"(docs/benchmark/bottlenecks.md#pauses-of-the-machine). Nothing is subtracted, and the tails in tables without "+
+		"that column include such pauses too.\n"+
 		"- All nodes and the load shared one machine: %s. A record that differs says so. "+
 		"[More cores may help](docs/benchmark/bottlenecks.md#what-bounds-the-figures).",
 		experiment.FormatConfidence(level), p.machine())
@@ -180,7 +185,7 @@ func (p *Published) setting(e env.Info) (text string) {
 
 // headline returns the README's picture and table of figures.
 func (p *Published) headline() string {
-	t, picture := table.Table{Head: []string{"", ours}}, ""
+	t := table.Table{Head: []string{"", ours}}
 	var machines []string
 	var note, filled string
 	if len(p.systems) > 0 && p.systems[0].condition == thisMachine {
@@ -196,9 +201,6 @@ func (p *Published) headline() string {
 				note += fmt.Sprintf("\n- The condition %q was measured with %s.", other.condition, own)
 			}
 		}
-		if c := systemsHeadlines(r.Record); c != nil {
-			picture = image(c.title, "results", systemsHeadlinePlot) + "\n"
-		}
 	}
 	if e, rows := p.rowsOf("store"); e != nil && len(t.Rows) == 0 { // another load must not stand beside the comparison
 		cells := []string{"4,096 writes in flight, sent in blocks: writes/s", rows[0].Cell(opsColumn.key)}
@@ -212,14 +214,11 @@ func (p *Published) headline() string {
 		return "\n" + notRecorded
 	}
 	text := intervalText.ReplaceAllString(t.Markdown(), "")
-	if strings.Contains(text, "one run") {
-		note += "\n- The long run is a single run."
-	}
 	if strings.Contains(text, "*") {
 		note += "\n- `*` marks a figure with a disturbed or invalid round."
 	}
-	return fmt.Sprintf("\n%s%s\n- These are medians of several rounds, measured on %s.%s\n\n", picture, text,
-		anyOf(machines), note+filled)
+	return fmt.Sprintf("\n%s%s\n- Unless a row says otherwise, these are medians of several rounds, measured on %s.%s\n\n",
+		p.curveHeadline(), text, anyOf(machines), note+filled)
 }
 
 // intervalText matches the interval after a figure. Every interval starts with a digit.
@@ -251,8 +250,8 @@ func (p *Published) recordedBy(command, where, file string, e env.Info) string {
 	return fmt.Sprintf("`%s` recorded %s%s.", command, plaintext.Link(file, where+"/"+file), p.setting(e))
 }
 
-// writeCurve writes the section that compares the adaptive window with the smallest and the largest fixed window.
-func (p *Published) writeCurve(b *strings.Builder, where string, plots map[string]string) {
+// writeWindow writes the section that compares the adaptive window with the smallest and the largest fixed window.
+func (p *Published) writeWindow(b *strings.Builder, where string, plots map[string]string) {
 	i := slices.IndexFunc(p.peers.Curves, CurveFile.Open)
 	if i < 0 {
 		return
@@ -281,11 +280,11 @@ func (p *Published) writeCurve(b *strings.Builder, where string, plots map[strin
 		}
 		drawn.addLine(l)
 	}
-	svg := ratePlot(drawn, true, max(c.Cells[0].PerSecond, 1))
-	if svg == "" {
+	most, _, _ := extent(drawn.lines, true)
+	if drawn.overRate(true, max(c.Cells[0].PerSecond, 1), most) == nil {
 		return
 	}
-	plots["window.svg"] = svg
+	plots["window.svg"] = drawn.file()
 	fmt.Fprintf(b, "## Does the window need tuning?\n\nThe window setting is an upper limit. Below it, the leader adapts "+
 		"the number of slots in flight to the round-trip time and the disk's speed. Here the load runs in the leader's "+
 		"process, and the intervals have %s confidence. %s\n\n%s\n", experiment.FormatConfidence(level),

@@ -204,17 +204,13 @@ func (p *Published) systemsBrief() (t table.Table, note string) {
 	return t, note
 }
 
-// writeSystems writes the section that compares whole systems. It adds the picture of the headline figures to plots,
-// for the README.
-func (p *Published) writeSystems(b *strings.Builder, where string, plots map[string]string) {
+// writeSystems writes the section that compares whole systems.
+func (p *Published) writeSystems(b *strings.Builder, where string) {
 	if len(p.systems) == 0 {
 		return
 	}
 	b.WriteString("## How does it compare with etcd, NATS and ZooKeeper?\n\n")
 	first := p.systems[0]
-	if c := systemsHeadlines(first.Record); c != nil && first.condition == thisMachine {
-		plots[systemsHeadlinePlot] = c.file()
-	}
 	b.WriteString("All systems get the same load, which we chose. " + seeMethod + "\n\n")
 	if t, _ := p.systemsTable(true, func(w systemsRow) bool { return w.common }); t.Rows != nil {
 		b.WriteString(t.Markdown() + "\n")

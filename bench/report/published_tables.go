@@ -14,26 +14,37 @@ import (
 
 // publishedTable describes a table whose rows come from one experiment.
 type publishedTable struct {
-	name         string // the table's name in experiments.txt
-	title, text  string
-	first        string // heading of the first column
-	columns      []column
-	ratio        column // the figure that is compared with the baseline, if any
-	plotBaseline bool   // plot gets the baseline, from another table, as its last row
-	plot         func(rows []experiment.Summary) string
+	name        string // the table's name in experiments.txt
+	title, text string
+	first       string // heading of the first column
+	columns     []column
+	ratio       column // the figure that is compared with the baseline, if any
+	plots       func(rows []experiment.Summary) []picture
 }
+
+// picture is a plot with the name of its file.
+type picture struct{ file, title, svg string }
 
 // column is a figure of an experiment.Summary, and its heading.
 type column struct{ key, head string }
+
+// measuredIn reports whether any of the rows has the figure.
+func (c column) measuredIn(rows []experiment.Summary) bool {
+	return slices.ContainsFunc(rows, func(s experiment.Summary) bool {
+		_, ok := s.Figures[c.key]
+		return ok
+	})
+}
 
 var (
 	opsColumn      = column{experiment.FigureOps, "operations/s"}
 	p50Column      = column{experiment.FigureP50, "p50"}
 	p99Column      = column{experiment.FigureP99, "p99"}
+	pausesColumn   = column{"pause_p99_ns", "pauses in p99"}
 	messagesColumn = column{experiment.FigureMessages, "messages"}
 	fsyncsColumn   = column{experiment.FigureFsyncs, "fsyncs"}
 
-	loadColumns = []column{opsColumn, p50Column, p99Column}
+	loadColumns = []column{opsColumn, p50Column, p99Column, pausesColumn}
 )
 
 // These sentences state the default load of the run command, on which the experiments build.
@@ -50,12 +61,18 @@ var mainTables = []publishedTable{
 	{name: "rates", title: "How long does a write take?", first: "Rate",
 		text: storeWords + "Four clients write at the row's total rate, and latency counts from when a write was due.\n\n" +
 			fullLoadWords + "Those clients wait for replies instead, which limits the queue.",
-		columns: []column{p50Column, p99Column}, ratio: p50Column, plotBaseline: true, plot: ratesPlot},
+		columns: []column{p50Column, p99Column, pausesColumn}, ratio: p50Column},
+	{name: "cpu-limit", title: "What does a CPU limit cost?", first: "Cores per node, and load",
+		text: "Each of three nodes has its own [CPU limit](docs/operate/sizing.md#cpu), as in a container. Writes of 16 " +
+			"bytes to 1,000 keys arrive at random. A throttled leader keeps an " +
+			"[interval between its batches](docs/internals/pacing.md#the-batch-interval), which one row turns off with " +
+			"`--batch-interval 0s`.",
+		columns: loadColumns},
 	{name: "nodes", title: "What does a larger cluster cost?", first: "Cluster",
 		text: "Four clients keep 1,024 writes of 16-byte values in flight each, sent in blocks. The state machine only " +
 			"counts the writes. Each node adds load to the machine.",
 		columns: loadColumns, ratio: opsColumn,
-		plot: barPlot("Throughput by cluster size", "writes per second", opsColumn.key, perSecond)},
+		plots: clusterSizeBars},
 	{name: "gains", title: "What do batching, pipelining and group commit gain?", first: "Engine",
 		text: "Three nodes run the null state machine in the cloud condition: a round trip of 2 ms, and 1 ms added to " +
 			"each sync. Each of 64 callers has its own client, and makes one write of 16 bytes at a time. Counts are per " +
@@ -94,7 +111,7 @@ var modesTable = publishedTable{name: "modes", title: "How do the modes of Paxos
 		p50Column}, ratio: p50Column}
 
 // allTables lists every table that an experiment can fill.
-var allTables = append([]publishedTable{gridFigures, modesTable}, mainTables...)
+var allTables = append([]publishedTable{gridFigures, curveTable, modesTable}, mainTables...)
 
 // rowsOf returns the experiment that holds a table's rows, and those rows. It returns nil if they are not recorded.
 func (p *Published) rowsOf(name string) (*PublishedExperiment, []experiment.Summary) {
@@ -128,8 +145,15 @@ func (t *publishedTable) write(b *strings.Builder, p *Published, where string, p
 	if t.first == "Cluster" { // sort by cluster size; the record starts with the baseline instead
 		slices.SortStableFunc(rows, func(a, b experiment.Summary) int { return leadingNumber(&a) - leadingNumber(&b) })
 	}
-	out := table.Table{Head: []string{t.first}, Left: map[int]bool{len(t.columns) + 1: true}}
-	for _, c := range t.columns {
+	if t.plots != nil {
+		for _, drawn := range t.plots(rows) {
+			plots[drawn.file] = drawn.svg
+			b.WriteString(image(drawn.title, where, drawn.file) + "\n")
+		}
+	}
+	columns := slices.DeleteFunc(slices.Clone(t.columns), func(c column) bool { return !c.measuredIn(rows) })
+	out := table.Table{Head: []string{t.first}, Left: map[int]bool{len(columns) + 1: true}}
+	for _, c := range columns {
 		out.Head = append(out.Head, c.head)
 	}
 	if t.ratio.key != "" {
@@ -142,7 +166,7 @@ func (t *publishedTable) write(b *strings.Builder, p *Published, where string, p
 	for i := range rows {
 		s := &rows[i]
 		cells := []string{labelOf(s)}
-		for _, c := range t.columns {
+		for _, c := range columns {
 			cells = append(cells, s.Cell(c.key))
 		}
 		ratio := s.RatioCell(t.ratio.key)
@@ -161,16 +185,6 @@ func (t *publishedTable) write(b *strings.Builder, p *Published, where string, p
 	b.WriteString(out.Markdown() + "\n")
 	for _, note := range notes {
 		b.WriteString(table.Escape(note) + ".\n\n")
-	}
-	if t.plot == nil {
-		return
-	}
-	if t.plotBaseline {
-		rows = append(rows, *baseline)
-	}
-	if svg := t.plot(rows); svg != "" {
-		plots[t.name+".svg"] = svg
-		b.WriteString(image(t.title, where, t.name+".svg") + "\n")
 	}
 }
 
@@ -204,50 +218,16 @@ func leadingNumber(s *experiment.Summary) int {
 	return n
 }
 
-// plottable reports whether the figure was measured and its interval is finite.
-func plottable(f experiment.Figure) bool { return f.Lo > 0 && !experiment.Unfinished(f.Hi) }
-
-// barPlot returns a function that draws one figure of each row with its interval.
-func barPlot(title, label, key string, u unit) func([]experiment.Summary) string {
-	return func(all []experiment.Summary) string {
-		c := &rows{title: title, label: label + ": median and interval", unit: u}
-		for i := range all {
-			if f := all[i].Figures[key]; plottable(f) {
-				c.rows = append(c.rows, row{label: labelOf(&all[i]), value: f.Median, lo: f.Lo, hi: f.Hi})
-			}
+// clusterSizeBars draws the throughput of each row with its interval.
+func clusterSizeBars(all []experiment.Summary) []picture {
+	c := &rows{title: "Throughput by cluster size", label: "writes per second: median and interval", unit: perSecond}
+	for i := range all {
+		if f := all[i].Figures[opsColumn.key]; f.Lo > 0 {
+			c.rows = append(c.rows, row{label: labelOf(&all[i]), value: f.Median, lo: f.Lo, hi: f.Hi})
 		}
-		if len(c.rows) == 0 {
-			return ""
-		}
-		return c.file()
 	}
-}
-
-// ratesPlot draws the latency over the throughput that each row reached. The throughput axis is linear, so that the
-// rise near saturation is visible. The last row is a closed loop, so its points are not connected to the others.
-func ratesPlot(all []experiment.Summary) string {
-	c := &chart{title: "Latency at a rate: median and interval", xLabel: "writes per second"}
-	add := func(l line, key string, rows []experiment.Summary) {
-		for _, s := range rows {
-			if x, f := s.Figures[opsColumn.key].Median, s.Figures[key]; x > 0 && plottable(f) {
-				l.points, l.errors = append(l.points, point{x, f.Median}), append(l.errors, interval{f.Lo, f.Hi})
-			}
-		}
-		c.addLine(l)
+	if len(c.rows) == 0 {
+		return nil
 	}
-	last := len(all) - 1
-	for color, of := range []column{p50Column, p99Column} {
-		add(line{name: of.head, color: color, dots: true}, of.key, all[:last])
-		add(line{name: of.head + " at full load", color: color + 2, dots: true}, of.key, all[last:])
-	}
-	return ratePlot(c, false, 0)
-}
-
-// ratePlot returns a chart of times over rates as an SVG file, or "" if it has no lines.
-func ratePlot(c *chart, log bool, leastRate float64) string {
-	if c.orNil() == nil {
-		return ""
-	}
-	most, _, _ := extent(c.lines, true)
-	return c.overRate(log, leastRate, most).file()
+	return []picture{{file: "nodes.svg", title: c.title, svg: c.file()}}
 }

@@ -242,7 +242,6 @@ func TestPublishFailures(t *testing.T) {
 	for _, c := range [][2]string{
 		{made.Document, "1,000/s: 1 of its rounds failed or are invalid (" + errorInRecord + ")"},
 		{made.Document, "1.00 (0.90 to 1.10), too few rounds"},
-		{made.Plots["rates.svg"], "p99 at full load"},
 		{p.headline(), "1 of its rounds failed or are invalid (the rate was not sustained)"},
 		{made.Document, "commit 0123456789ab"},
 	} {
@@ -323,6 +322,38 @@ func TestPeersRows(t *testing.T) {
 	} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in\n%s", want, &b)
+		}
+	}
+}
+
+// TestCurveCommandMatchesThePlan checks that the published command has every setting of the recorded runs, except for
+// the shorter warm-up that the page mentions.
+func TestCurveCommandMatchesThePlan(t *testing.T) {
+	all := published(t).Experiments
+	curve := all[slices.IndexFunc(all, func(e *PublishedExperiment) bool { return e.Name == curveTable.name })]
+	for _, flags := range curve.Flags {
+		for pair := range slices.Chunk(strings.Fields(strings.TrimSuffix(flags, "--warmup 2s")), 2) {
+			setting := regexp.MustCompile(pair[0][2:] + `[ =](\w+,)*` + pair[1] + `\b`)
+			if !setting.MatchString(curveCommand) {
+				t.Errorf("the command lacks %s", pair)
+			}
+		}
+	}
+}
+
+// TestWireIsPublished checks that the page shows an allocation in any path, and that a missing count is not taken for 0.
+func TestWireIsPublished(t *testing.T) {
+	read := func(text string) (*Published, error) {
+		return ReadPublished(fstest.MapFS{planFile: {}, wireFile: {Data: []byte("commit: feedface\n" + text)}})
+	}
+	p, err := read("BenchmarkWire/A 100 5 ns/op 2 allocs/op\nBenchmarkWire/B 100 5 ns/op 0 allocs/op\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantInOrder(t, p.Pages("results").Document, "2 benchmarks", "**2 allocations**", "feedface")
+	for _, text := range []string{"", "BenchmarkWire/A 100 5 ns/op\n", "BenchmarkWire/A 100 5\n"} {
+		if _, err := read(text); err == nil {
+			t.Errorf("%q was accepted", text)
 		}
 	}
 }

@@ -143,11 +143,12 @@ func samplePages(t *testing.T) map[string]string {
 	fast := closed()
 	fast.Throughput.OpsPerSec, fast.Throughput.LongestGap = 16_763_051, 109e6
 	return map[string]string{
-		"run fast":     pageOf(Run{"fast", fast}),
-		"compare":      experimentPage(t, sampleComparison(0.9)),
-		"two compares": experimentPage(t, sampleComparison(1), sampleComparison(0.1)),
-		"failover":     experimentPage(t, sampleFailover(t)),
-		"sweep":        experimentPage(t, sampleSweep(t, "nodes=1,3,5,7,9", "fsync=always,never")),
+		"run fast":      pageOf(Run{"fast", fast}),
+		"compare":       experimentPage(t, sampleComparison(0.9)),
+		"two compares":  experimentPage(t, sampleComparison(1), sampleComparison(0.1)),
+		"failover":      experimentPage(t, sampleFailover(t)),
+		"sweep":         experimentPage(t, sampleSweep(t, "nodes=1,3,5,7,9", "fsync=always,never")),
+		"sweep of load": experimentPage(t, sampleSweep(t, "nodes=3,5", "clients=1,16,256")),
 		"sweep as bars": experimentPage(t, sampleSweep(t, "fault=kill:leader@2s+2s;partition:leader:clients=yes@2s+2s",
 			"value-size=16;list:16,64,256,1KiB,4KiB,16KiB")),
 		"grid of 2": experimentPage(t, sampleGrid([]int{3, 5}, "kill:leader")),

@@ -54,7 +54,8 @@ func leadWithResults(r *experiment.SweepRecord, head, rest *table.Page) {
 }
 
 // sweepPlots returns a plot of each figure over one setting, with one line for each combination of
-// the other settings. If such a chart would be too crowded, it has one bar for each combination instead.
+// the other settings. If such a chart would be too crowded, it has one bar for each combination instead. The plots of
+// latency against throughput follow.
 func sweepPlots(all []experiment.Summary) (drawn []plot) {
 	layout := layoutOf(all)
 	for _, f := range result.Metrics() {
@@ -79,7 +80,7 @@ func sweepPlots(all []experiment.Summary) (drawn []plot) {
 			drawn = append(drawn, sweepRows(all, f).plot(note))
 		}
 	}
-	return drawn
+	return append(drawn, curvePlots(all)...)
 }
 
 // A sweepLayout assigns each combination a place on the x axis and a line.
@@ -89,8 +90,10 @@ type sweepLayout struct {
 	places        [][2]int // the indexes into values and lines, for each combination
 }
 
-func layoutOf(all []experiment.Summary) (g sweepLayout) {
-	g.setting = settingAcross(all)
+func layoutOf(all []experiment.Summary) sweepLayout { return layoutAlong(all, settingAcross(all)) }
+
+func layoutAlong(all []experiment.Summary, setting string) (g sweepLayout) {
+	g.setting = setting
 	index := func(list *[]string, s string) int {
 		if !slices.Contains(*list, s) {
 			*list = append(*list, s)
@@ -114,13 +117,17 @@ func settingAcross(all []experiment.Summary) (name string) {
 		return ""
 	}
 	for _, first := range all[0].Settings {
-		varies := slices.ContainsFunc(all, func(s experiment.Summary) bool { return !slices.Contains(s.Settings, first) })
 		preferred := name == "" || name == "fault" || first.Name == "nodes"
-		if varies && preferred {
+		if preferred && varies(all, first.Name) {
 			name = first.Name
 		}
 	}
 	return name
+}
+
+// varies reports whether the combinations differ in a setting.
+func varies(all []experiment.Summary, setting string) bool {
+	return len(layoutAlong(all, setting).values) > 1
 }
 
 func settingIndex(s experiment.Summary, name string) int {
@@ -145,7 +152,8 @@ func (g *sweepLayout) chart(all []experiment.Summary, f result.Metric) *chart {
 		l, shift := &c.lines[place[1]], 0.05*(float64(place[1])-float64(len(g.lines)-1)/2)
 		p := point{float64(place[0]) + shift, math.NaN()}
 		v, ok := plotted(f, &all[i])
-		if ok || f.IsPercentile() && experiment.Unfinished(v.Median) {
+		unanswered := f.IsPercentile() && experiment.Unfinished(v.Median)
+		if ok || unanswered {
 			p.y = v.Median
 		}
 		l.points, l.errors = append(l.points, p), append(l.errors, interval{v.Lo, v.Hi})

@@ -144,10 +144,10 @@ func TestSystemsArePublished(t *testing.T) {
 		}
 	}
 	if plots := SystemsPlots(r); !strings.Contains(plots[systemsOutagePlot], "no failover") ||
-		plots[systemsLatencyPlot] == "" || !strings.Contains(made.Plots[systemsHeadlinePlot], "sharing one client") {
+		plots[systemsLatencyPlot] == "" || !strings.Contains(plots[systemsHeadlinePlot], "sharing one client") {
 		t.Error("a plot is missing or incomplete")
 	}
-	wantInOrder(t, p.headline(), systemsHeadlinePlot, "zookeeper")
+	wantInOrder(t, p.headline(), "zookeeper")
 }
 
 // TestCloudIsPublished checks that the page names the slower disk, and compares the open loop by its latency.

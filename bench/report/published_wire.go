@@ -1,0 +1,68 @@
+package report
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+
+	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/base/bounded"
+	"github.com/paxbench/paxbench/internal/base/plaintext"
+	"golang.org/x/perf/benchfmt"
+)
+
+// This file publishes the allocations of the wire format.
+
+// wireFile holds the output of the package wire's BenchmarkWire, after a line that names the commit.
+const wireFile = "wire.txt"
+
+// wireRecord summarizes wireFile.
+type wireRecord struct {
+	commit string
+	paths  int
+	allocs float64 // the most allocations per call of any path
+}
+
+// readWire returns nil if the file does not exist.
+func readWire(dir fs.FS) (*wireRecord, error) {
+	text, err := bounded.ReadFS(dir, wireFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("report: %w", err)
+	}
+	incomplete := fmt.Errorf("report: %s lacks counts of allocations; run make results-wire", wireFile)
+	w := &wireRecord{}
+	lines := benchfmt.NewReader(bytes.NewReader(text), wireFile)
+	for lines.Scan() {
+		path, ok := lines.Result().(*benchfmt.Result)
+		if !ok {
+			return nil, incomplete
+		}
+		allocs, ok := path.Value("allocs/op")
+		if !ok {
+			return nil, incomplete
+		}
+		w.commit = path.GetConfig("commit")
+		w.paths++
+		w.allocs = max(w.allocs, allocs)
+	}
+	if lines.Err() != nil || w.paths == 0 {
+		return nil, incomplete
+	}
+	return w, nil
+}
+
+func (p *Published) writeWire(b *strings.Builder, where string) {
+	if p.wire == nil {
+		return
+	}
+	fmt.Fprintf(b, "## Does the wire format allocate?\n\n`make bench BENCH=Wire` encodes, checks, compresses and decodes "+
+		"frames and batches. The highest count among its %d benchmarks is **%g allocations** per call. Go rounds each "+
+		"average down, so that leaves out the filling of the buffer pools. The count covers only the package `wire`; "+
+		"`paxbench run -v` prints it for whole nodes.\n\n`make results-wire` recorded %s on commit %s.\n\n",
+		p.wire.paths, p.wire.allocs, plaintext.Link(wireFile, where+"/"+wireFile), table.Escape(p.wire.commit))
+}
