@@ -259,8 +259,8 @@ explore: ## every state of the core in the large scopes, or the first STATES=100
 model: ## check the model of recovery, with all its rules and without each; needs spin
 	engine/sim/explore/check-model
 
-bench: ## Go benchmarks of the library: throughput and allocations (BENCH=regexp)
-	$(GO) test -run '^$$' -bench '$(BENCH)' $(BENCHFLAGS) ./wire ./batching ./engine/...
+bench: ## Go benchmarks of the library: throughput and allocations (BENCH=regexp, PACKAGES=./wire for some)
+	$(GO) test -run '^$$' -bench '$(BENCH)' $(BENCHFLAGS) $(or $(PACKAGES),./wire ./batching ./engine/...)
 
 run: ## a cluster of three processes under load (RUNFLAGS='--nodes 5 ...')
 	$(GO) run -buildvcs=true ./cmd/paxbench run $(RUNFLAGS)
