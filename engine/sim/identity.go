@@ -160,7 +160,7 @@ func (p *proc) pollPeers() {
 	}
 	if p.joinedForeignCluster() && !p.lost {
 		p.w.counts["joining nodes misled by another cluster"]++
-		p.wipeAndBootstrap()
+		p.wipe()
 		return
 	}
 	p.after(10*time.Millisecond, p.pollPeers)
@@ -312,9 +312,14 @@ func (n *nemesis) bootstrapAgain(p *proc) {
 	p.wipeAndBootstrap()
 }
 
-// wipeAndBootstrap replaces the node's disk, and starts the node in the same way as the first time.
+// wipeAndBootstrap wipes the node by mistake.
 func (p *proc) wipeAndBootstrap() {
 	p.w.injected("directories founded again by mistake")
+	p.wipe()
+}
+
+// wipe replaces the node's disk, and starts the node in the same way as the first time.
+func (p *proc) wipe() {
 	if !p.mayVote() {
 		p.startAsNew()
 		return

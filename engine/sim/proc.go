@@ -44,6 +44,7 @@ type proc struct {
 	earlier    []earlierDir // snapshots of the volume that have yet to return
 	volume     *earlierDir  // the node's volume while it runs without it, or nil
 	restarts   int          // see retryUnattended
+	unaided    bool         // it must recover by itself
 	refusal    error        // why the process has last refused a peer, or nil
 	disowned   bool         // a peer knows another directory of the node, or has another UUID and was refused
 	rollback   rollback

@@ -287,7 +287,10 @@ func (p *proc) retryUnattended() bool {
 	if p.restarts <= restartsMax {
 		return true
 	}
-	return p.savedIdentity().UUID != 0 && w.member(p) && p.reachesLedQuorum()
+	if p.savedIdentity().UUID != 0 && w.member(p) && p.reachesLedQuorum() {
+		p.unaided = true // a later moment without a leader is no excuse
+	}
+	return p.unaided
 }
 
 // giveUp leaves the node stopped, so that it can be replaced. That is a violation if the manual promises its recovery.
