@@ -135,10 +135,10 @@ func (r *Report) weighDisturbance(s Sets, detect float64) {
 		mayHide := s.moreDisturbed(0, of)
 		mayCause := s.moreDisturbed(1, of) && m.Verdict == Unclear
 		unproved := mayHide || mayCause
-		passes := r.Verdict == OK || r.Cause == result.ByMachine
+		buildWouldPass := r.Verdict == OK || r.Cause == result.ByMachine
 		switch {
 		case !m.isTimedGate() || !unproved:
-		case passes && m.bestCase() > m.limit(r.Threshold):
+		case buildWouldPass && m.bestCase() > m.limit(r.Threshold):
 			r.Verdict = Inconclusive
 			r.Cause = result.BySetup // ByMachine would let a regression of any size pass a build
 			r.reason("%s is worse, but the machine disturbed B far more often than A; %s", m.Name, recordAgain)

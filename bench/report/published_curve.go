@@ -22,7 +22,8 @@ var curveTable = publishedTable{name: "curve", title: "How does latency grow wit
 		"That limit depends on the cores, which the nodes share with the load and the emulated links. See " +
 		"[what is unfair](docs/benchmark/comparing-systems.md#what-is-unfair).\n\n" +
 		"```sh\n" + curveCommand + "\n```\n\n" +
-		"To save time, the record gives the long warm-up only to ZooKeeper's JVM, and 2 s to the others.",
+		"To save time, the record gives the long warm-up only to ZooKeeper's JVM, and 2 s to the others. Such a short " +
+		"run may contain no commit of paxbench's store.",
 	columns: loadColumns, plots: systemCurves}
 
 // systemCurves draws the rows of curveTable as a sweep's page would, with a line for each system.
@@ -48,5 +49,5 @@ func (p *Published) curveHeadline() string {
 		return ""
 	}
 	return image(drawn[0].title, "results", drawn[0].file) + "\nThe picture shows [4 to 1,024 callers in the cloud " +
-		"condition](BENCHMARKS.md#" + anchorOf(curveTable.title) + "), from a separate experiment.\n\n"
+		"condition](BENCHMARKS.md#" + anchorOf(curveTable.title) + "). The table is from other runs.\n\n"
 }

@@ -129,7 +129,7 @@ func (p *Published) method(tables ...publishedTable) string {
 		"- A ratio compares runs of the same round. The rounds' ratios are combined by the Hodges-Lehmann estimator, or "+
 		"for libraries by their median.\n"+
 		"- \"Within noise\" means that a ratio's interval includes 1.\n"+
-		"- \"Pauses in p99\" estimates how much of that percentile the [whole machine was stopped]"+
+		"- \"Pauses in p99\" estimates how much of p99 is due to [pauses of the whole machine]"+
 		"(docs/benchmark/bottlenecks.md#pauses-of-the-machine). Nothing is subtracted, and the tails in tables without "+
 		"that column include such pauses too.\n"+
 		"- All nodes and the load shared one machine: %s. A record that differs says so. "+

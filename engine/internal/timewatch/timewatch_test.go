@@ -37,6 +37,7 @@ func lateNode(t *testing.T) (*duty.Node, *lateClock) {
 	})
 	_, err := c.Nodes[1].Group(2).Do(t.Context(), []byte("a"))
 	c.Must(err)
+	synctest.Wait()
 	n := c.View(1)
 	clock := &lateClock{group: n.Groups[1]}
 	n.Host = clock
