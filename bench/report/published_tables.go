@@ -64,9 +64,10 @@ var mainTables = []publishedTable{
 		columns: []column{p50Column, p99Column, pausesColumn}, ratio: p50Column},
 	{name: "cpu-limit", title: "What does a CPU limit cost?", first: "Cores per node, and load",
 		text: "Each of three nodes has its own [CPU limit](docs/operate/sizing.md#cpu), as in a container. Writes of 16 " +
-			"bytes to 1,000 keys arrive at random. A throttled leader keeps an " +
+			"bytes to 1,000 keys arrive at random, except at full load. A throttled leader keeps an " +
 			"[interval between its batches](docs/internals/pacing.md#the-batch-interval), which one row turns off with " +
-			"`--batch-interval 0s`.",
+			"`--batch-interval 0s`. This machine pauses when its cores and disk are busy, so a row without a limit can " +
+			"have the longer tail.",
 		columns: loadColumns},
 	{name: "nodes", title: "What does a larger cluster cost?", first: "Cluster",
 		text: "Four clients keep 1,024 writes of 16-byte values in flight each, sent in blocks. The state machine only " +

@@ -26,7 +26,7 @@ const (
 )
 
 // recordedAlone lists the records that may be of a later commit than the others.
-var recordedAlone = []string{"grid", "gains", "gains-open", "systems-cloud.json"}
+var recordedAlone = []string{"grid", "gains", "gains-open", "curve", "cpu-limit", "systems-cloud.json"}
 
 // published returns the project's published set. It skips the test in a module download, which has no results/.
 func published(t *testing.T) *Published {

@@ -61,9 +61,9 @@ func (p *Published) writeWire(b *strings.Builder, where string) {
 		return
 	}
 	fmt.Fprintf(b, "## Does the wire format allocate?\n\n`make bench PACKAGES=./wire BENCH=Wire` encodes, checks, "+
-		"compresses and decodes frames and batches. "+
-		"The highest count among its %d benchmarks is **%g allocations** per call. Go rounds each "+
-		"average down, so that leaves out the filling of the buffer pools. The count covers only the package `wire`; "+
-		"`paxbench run -v` prints it for whole nodes.\n\n`make results-wire` recorded %s on commit %s.\n\n",
+		"compresses and decodes frames and batches. The highest count among its %d benchmarks is **%g allocations** per "+
+		"call. Go rounds each average down, so that leaves out the filling of the buffer pools. The count covers only "+
+		"the package `wire`; `paxbench run -v` prints it for whole nodes.\n\n"+
+		"`make results-wire` recorded %s on commit %s.\n\n",
 		p.wire.paths, p.wire.allocs, plaintext.Link(wireFile, where+"/"+wireFile), table.Escape(p.wire.commit))
 }
