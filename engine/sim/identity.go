@@ -79,7 +79,7 @@ func (p *proc) joinedForeignCluster() bool {
 	}
 	configured, joins := p.peers()
 	trusted := p.w.k.AnyOrder || configured[source] != ""
-	emptied := p.lossState.lostData && own.Flags&transport.Empty != 0
+	emptied := p.lossState.mayLackData() && own.Flags&transport.Empty != 0
 	hasVotes := p.mayVote() && !emptied
 	return joins && trusted && !hasVotes
 }

@@ -97,7 +97,7 @@ func (p *proc) watchStatus() {
 
 // remedy returns what the status command advises for a recovering replica.
 func (r *replica) remedy() remedy.Remedy {
-	p, own, members := r.p, r.d.Status(), r.o.newest()
+	p, own, members := r.p, r.d.Status(), r.o.listed()
 	st := remedy.Status{Suspect: true, TornTail: own.TornTail, HealQuorum: own.HealQuorum}
 	st.Verdict = hidden.In(r.d).Verdict()
 	allAnswer := !slices.ContainsFunc(members.Members, func(m wire.Member) bool { return p.w.proc(m.Node).d == nil })
@@ -119,6 +119,18 @@ func (r *replica) remedy() remedy.Remedy {
 	c.NeedsPeers = hidden.In(p.d).NeedsPeers()
 	c.PartlyAdded = p.groupsAsVoter() > 0 && p.groupsAsVoter() < len(p.w.oracles)
 	return remedy.For(c)
+}
+
+// listed returns the members that the status command shows. They include a removed voter until a node reports that the
+// removal is in force, because a recovery quorum counts that voter for as long.
+func (o *oracle) listed() *wire.Membership {
+	newest := o.newest()
+	previous := &o.configs[max(0, len(o.configs)-2)]
+	inForce := func(p *proc) bool { return p.d != nil && p.reps[o.g-1].d.Memberships()[0].Slot == newest.Slot }
+	if len(previous.Members) > len(newest.Members) && !slices.ContainsFunc(o.w.procs, inForce) {
+		return previous
+	}
+	return newest
 }
 
 // groupsAsVoter returns the number of groups that list p as a voter.
@@ -145,7 +157,7 @@ func (r *replica) remedyFor(cause remedy.Cause) remedy.Remedy {
 
 func (r *replica) situation(recoveryQuorum int) remedy.Situation {
 	level, _ := r.p.d.Levels()
-	return remedy.Running(r.p.id, r.o.newest(), r.p.w.votersChanged, level, recoveryQuorum)
+	return remedy.Running(r.p.id, r.o.listed(), r.p.w.votersChanged, level, recoveryQuorum)
 }
 
 // looksForeign reports whether the handshake takes the node's directory for one of an earlier bootstrap. That is right only

@@ -6,15 +6,26 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // grownWorld returns a cluster of three initial members and two that have joined, after the faults have ended.
 func grownWorld(t *testing.T) *world {
+	w := growableWorld(t, true)
+	if m := w.oracles[0].newest(); len(m.Members) != 5 {
+		t.Fatalf("the members are %v", m)
+	}
+	return w
+}
+
+// growableWorld is like grownWorld, but the two nodes join only if grows is set.
+func growableWorld(t *testing.T, grows bool) *world {
 	w := newWorld(Options{Seed: 1, Nodes: 3, Production: true, Knobs: func(k *Knobs) {
 		k.unattended = true
 		k.Changes = true
-		k.grows = true
+		k.grows = grows
 		k.AnyOrder = false
 		k.ReplicaFirst = false
 		k.MissedJoin = false
@@ -27,9 +38,6 @@ func grownWorld(t *testing.T) *world {
 	w.start()
 	w.nemesis.over = true
 	w.runUntil(w.now+int64(time.Second), nil)
-	if m := w.oracles[0].newest(); len(m.Members) != 5 {
-		t.Fatalf("the members are %v", m)
-	}
 	return w
 }
 
@@ -100,5 +108,57 @@ func TestVoterWithDataIsNeverMisled(t *testing.T) {
 		if p.joinedForeignCluster() {
 			t.Errorf("node %d is excused", p.id)
 		}
+	}
+}
+
+// TestStuckDuringRemoval empties two of four voters while the removal of a third is chosen, but not in force. An operator
+// who saw only three members would be told to replace them, which needs the quorum that is missing.
+func TestStuckDuringRemoval(t *testing.T) {
+	w := grownWorld(t)
+	o := w.oracles[0]
+	leader := w.leaderOf(o)
+	others := slices.DeleteFunc(slices.Clone(w.procs), func(p *proc) bool { return p == leader })
+	w.request(leader, o, paxos.Change{Remove: others[3].id})
+	w.runUntil(w.now+int64(10*time.Second), func() bool { return !o.changing() })
+	if m := o.listed(); len(m.Members) != 4 {
+		t.Fatalf("after a complete removal, the operator sees %v", m)
+	}
+	w.request(leader, o, paxos.Change{Remove: others[2].id})
+	pending := func() bool { return len(leader.reps[0].d.Memberships()) == 2 }
+	w.runUntil(w.now+int64(10*time.Second), pending)
+	others[0].wipe()
+	others[1].wipe()
+	w.runUntil(w.now+int64(3*time.Second), nil)
+	if !pending() {
+		t.Fatal("the removal is not pending")
+	}
+	if r := others[0].reps[0].remedy(); r.Has(remedy.Replace) || !r.Has(remedy.Refound) {
+		t.Errorf("the advice is: %v", r)
+	}
+}
+
+// TestMisledBeforeFirstVote empties a node that an open request may still make a voter, and lets a node of another cluster
+// answer it first. It has lost no vote, but the operator must empty it again all the same.
+func TestMisledBeforeFirstVote(t *testing.T) {
+	w := growableWorld(t, false)
+	o := w.oracles[0]
+	p := w.addCalmly(true)
+	w.net.calm = true
+	o.requests = append(o.requests, &request{Change: paxos.Change{Promote: p.id}, ended: true, configs: len(o.configs)})
+	member := w.procs[int(p.id)%w.k.Nodes] // p joins through it
+	w.nemesis.startForeignNode(member)
+	p.wipe()
+	for _, q := range w.procs {
+		w.net.cut[p.id-1][q.id-1] = q != p
+	}
+	p.start(false)
+	w.net.connected(p, member.copy)
+	w.net.heal()
+	if p.savedIdentity().UUID != member.copy.savedIdentity().UUID {
+		t.Fatal("the node was not misled")
+	}
+	chosen := o.prefix
+	if !w.runUntil(w.now+int64(time.Minute), func() bool { return p.d != nil && p.reps[0].d.Status().Applied >= chosen }) {
+		t.Errorf("the node has not caught up: %s %+v", w.roles(), p.reps[0].d.Status())
 	}
 }
