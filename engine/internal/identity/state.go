@@ -122,11 +122,11 @@ func (st *state) checkHistory(v view, s transport.Standing) transport.Flags {
 		if joins && s.Starts < m.starts && m.starts >= startsPerSlot && v.member {
 			return transport.Older // the peer abandoned this directory while it was a read replica (see Invited)
 		}
+		if ours && recoveries < 0 && v.member && !plant.Is(plant.TornTailHidesRollback) {
+			return transport.Older // the peer has since recovered on the directory on record
+		}
 		if !ours || !hasData(s) {
 			return transport.Forgotten
-		}
-		if recoveries < 0 && v.member && !plant.Is(plant.TornTailHidesRollback) {
-			return transport.Older // the peer has since recovered on the directory on record
 		}
 	case s.Starts < m.starts || s.Starts == m.starts && s.Life != m.runID:
 		return transport.Older

@@ -29,6 +29,8 @@ func TestDirectoriesHaveAnOrder(t *testing.T) {
 		want                transport.Flags
 	}{
 		"from before a recovery":    {startsSkipped + 2, 900, asIs, transport.Older},
+		"earlier and still empty":   {startsSkipped + 2, 900, peerIs(empty), transport.Older},
+		"earlier, without a UUID":   {startsSkipped + 2, 900, peerHas(0), forgotten},
 		"of a read replica":         {startsSkipped + 2, 900, func(x *situation) { x.v.member = false }, 0},
 		"after a crash loop":        {900, 3, asIs, 0},
 		"recovered":                 {900, startsSkipped, asIs, 0},
