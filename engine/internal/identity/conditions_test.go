@@ -52,7 +52,7 @@ func TestWhatANodePresents(t *testing.T) {
 	vary(t, "witness", shows(transport.Witness), all(isEmpty, heardThird(0, judges)), nil, changes{"has voted": hasVoted})
 	vary(t, "intact", shows(flagIntact), asIs, nil, changes{"a copy": func(x *situation) { x.behind = true }})
 	vary(t, "count on record", func(x *situation) bool { return x.identity(x.v, x.s).Details.Get(metStartsKey) != "" },
-		confirmed, nil, changes{"never met": neverMet, "bootstrap": func(x *situation) { x.own.confirmed = false }})
+		confirmed, changes{"bootstrap": func(x *situation) { x.own.confirmed = false }}, changes{"never met": neverMet})
 	vary(t, "older", shows(transport.Older), func(x *situation) { x.s.Starts-- }, nil, changes{"this node is empty": isEmpty})
 	vary(t, "forgotten", shows(forgotten), all(confirmed, neverMet, peerIs(empty)), nil,
 		changes{"met on that directory": func(x *situation) { x.own.meet(2, meeting{2, 2, 2}) }})

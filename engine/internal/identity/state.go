@@ -77,7 +77,7 @@ func (st *state) identity(v view, asker transport.Standing) transport.Standing {
 		if st.namesVoter(v) {
 			s.Details = s.Details.With(voterInKey, strconv.FormatUint(uint64(v.voterIn()), 10))
 		}
-		if m, met := st.own.met[v.peer]; met && st.own.confirmed {
+		if m, met := st.own.met[v.peer]; met {
 			s.Details = s.Details.With(metStartsKey, strconv.FormatUint(m.starts, 10))
 			s.Details = s.Details.With(metRunKey, strconv.FormatUint(m.runID, 10))
 		}

@@ -12,7 +12,7 @@ import (
 // earlier directory, which may yet come back. They tell the recovering node the start count in that record, and the node
 // continues from there. The jump at the end of the recovery (startsSkipped) then puts the new directory ahead of all others.
 //
-// This applies once the cluster UUID is confirmed. Builds up to 801ef620 record a recovering peer at once.
+// Until the cluster UUID is confirmed, a node records a recovering peer at once. Builds up to 801ef620 always do.
 
 // These keys hold the start count and the run ID that the sender has on record for the receiver.
 const (
