@@ -33,11 +33,7 @@ func growableWorld(t *testing.T, grows bool) *world {
 		k.Most = len(k.IDs)
 		k.Groups = 1
 	}})
-	t.Cleanup(w.close)
-	w.net.calm = true
-	w.start()
-	w.nemesis.over = true
-	w.runUntil(w.now+int64(time.Second), nil)
+	startCalmly(t, w)
 	return w
 }
 
@@ -79,12 +75,7 @@ func TestEmptiedVoterMeetsForeignNode(t *testing.T) {
 		p, member := w.proc(4), w.proc(id)
 		w.nemesis.startForeignNode(member)
 		p.wipeAndBootstrap()
-		for _, q := range w.procs {
-			w.net.cut[p.id-1][q.id-1] = q != p
-		}
-		p.start(false)
-		w.net.connected(p, member.copy)
-		w.net.heal()
+		startAndMeet(p, member.copy)
 		configured, _ := p.peers()
 		_, want := configured[id]
 		uuid := member.savedIdentity().UUID
@@ -148,12 +139,7 @@ func TestMisledBeforeFirstVote(t *testing.T) {
 	member := w.procs[int(p.id)%w.k.Nodes] // p joins through it
 	w.nemesis.startForeignNode(member)
 	p.wipe()
-	for _, q := range w.procs {
-		w.net.cut[p.id-1][q.id-1] = q != p
-	}
-	p.start(false)
-	w.net.connected(p, member.copy)
-	w.net.heal()
+	startAndMeet(p, member.copy)
 	if p.savedIdentity().UUID != member.copy.savedIdentity().UUID {
 		t.Fatal("the node was not misled")
 	}
@@ -161,4 +147,15 @@ func TestMisledBeforeFirstVote(t *testing.T) {
 	if !w.runUntil(w.now+int64(time.Minute), func() bool { return p.d != nil && p.reps[0].d.Status().Applied >= chosen }) {
 		t.Errorf("the node has not caught up: %s %+v", w.roles(), p.reps[0].d.Status())
 	}
+}
+
+// startAndMeet starts p, and lets it meet first before any other node.
+func startAndMeet(p, first *proc) {
+	w := p.w
+	for _, q := range w.procs {
+		w.net.cut[p.id-1][q.id-1] = q != p
+	}
+	p.start(false)
+	w.net.connected(p, first)
+	w.net.heal()
 }

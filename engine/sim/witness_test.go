@@ -18,12 +18,17 @@ func calmWorldWith(t *testing.T, fsync wal.Policy) *world {
 		k.Changes = false
 		k.Fsync = fsync
 	}})
+	startCalmly(t, w)
+	return w
+}
+
+// startCalmly runs a new world for a second without faults.
+func startCalmly(t *testing.T, w *world) {
 	t.Cleanup(w.close)
 	w.net.calm = true
 	w.start()
 	w.nemesis.over = true
 	w.runUntil(w.now+int64(time.Second), nil)
-	return w
 }
 
 // TestOnlyUnseenRollbackIsExcused checks the simulator's record of who has seen what. If it found no witnesses, every

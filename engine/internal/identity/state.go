@@ -122,7 +122,8 @@ func (st *state) checkHistory(v view, s transport.Standing) transport.Flags {
 		if joins && s.Starts < m.starts && m.starts >= startsPerSlot && v.member {
 			return transport.Older // the peer abandoned this directory while it was a read replica (see Invited)
 		}
-		if ours && recoveries < 0 && v.member && !plant.Is(plant.TornTailHidesRollback) {
+		superseded := ours && recoveries < 0 && v.member
+		if superseded && !plant.Is(plant.TornTailHidesRollback) {
 			return transport.Older // the peer has since recovered on the directory on record
 		}
 		if !ours || !hasData(s) {

@@ -51,6 +51,8 @@ func (a *Authority) Holds(who certs.Identity, valid time.Duration) *tls.Config {
 // WithRoots returns a copy of c that trusts the same authorities as other.
 func WithRoots(c, other *tls.Config) *tls.Config {
 	c = c.Clone()
-	c.GetConfigForClient, c.RootCAs, c.ClientCAs = nil, other.RootCAs, other.RootCAs
+	c.GetConfigForClient = nil
+	c.RootCAs = other.RootCAs
+	c.ClientCAs = other.RootCAs
 	return c
 }
