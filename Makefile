@@ -146,9 +146,13 @@ race: ## all tests under the race detector (PACKAGES=./engine/... for some)
 invariants: ## tests of the library with released buffers poisoned and the costly checks on
 	$(call gotest,-tags invariants $(CORE))
 
+# vet opens a cgo file at the path that the build cache recorded, which may be in another checkout, or a removed one.
+# This flag makes the checkout's path part of the cache key of the one package that uses cgo.
+UNSHARED_CGO := -gcflags="./cmd/paxbench=-trimpath '$(CURDIR)'"
+
 lint: ## gofmt, go vet, staticcheck (pinned; fetched on first use)
 	@files=$$(gofmt -l .); if [ -n "$$files" ]; then echo "not gofmt'ed:"; echo "$$files"; exit 1; fi
-	$(GO) vet ./...
+	$(GO) vet $(UNSHARED_CGO) ./...
 	$(GO) vet -tags invariants $(CORE)
 	$(GO) vet -tags compat ./internal/test/compat
 	$(GO) vet -tags nogroupcommit ./engine/internal/commit
