@@ -40,7 +40,7 @@ const (
 	Shortage = 4 // kv: the store refuses to grow while a quorum is short of memory or disk space
 )
 
-// Level 5, unreleased.
+// Level 5, released in v0.8.0.
 const (
 	ReceiptExpiry = 5 // kv: receipts go once they are old, without waiting for their list to fill
 	SavedAtClose  = 5 // typed: a node that stops cleanly has recorded every slot that it knew to be chosen

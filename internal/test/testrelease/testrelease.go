@@ -20,6 +20,7 @@ var Commits = []string{
 	"67339fb4",
 	"801ef620",
 	"b925f08d",
+	"a479e057",
 }
 
 // checkout returns the root of the repository.
