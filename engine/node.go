@@ -307,6 +307,9 @@ func (n *Node) supervise() {
 		errs = append(errs, err)
 	}
 	n.closeErr = errors.Join(errs...)
+	if n.closeErr != nil { // many programs drop the error of Close
+		n.log.Error("node did not stop cleanly", "err", n.closeErr)
+	}
 	n.noteStop(n.closeErr)
 	for _, g := range n.groups {
 		g.calls.Close()
@@ -326,12 +329,12 @@ func (n *Node) Wait() error {
 
 // Close stops the node. Commands that have not been proposed fail with ErrClosed, and commands in flight fail with
 // ErrUnknown. All acknowledged commands are on disk. Close returns the node's earlier fatal error, if any, joined with
-// any error during shutdown. Later calls return the same result.
+// any error during shutdown, and logs both. Later calls return the same result.
 //
 // A leader first transfers its leadership, if a peer can take over. That takes a few round trips, and at most a second.
 //
 // Close takes a snapshot of a state machine from package typed, so that the next build need not execute this one's
-// commands. It takes none while the build's version is pending.
+// commands. It takes none while the build's version is pending, or if the peers have shown the state to be wrong.
 //
 // Close waits up to 5 seconds for running state machine methods and callbacks. If one of them is still running after
 // that, Close returns ErrAbandoned. It waits without a limit for the disk, which includes the last Commit and the Close

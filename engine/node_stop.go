@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -158,12 +157,11 @@ func (n *Node) closeTyped(save bool) error {
 	for groups := range slices.Chunk(typed, apply.SnapshotsAtOnce) {
 		var wait sync.WaitGroup
 		for _, g := range groups {
-			// If this build has replayed the log wrongly, the previous one must get to replay it again.
-			wait.Go(func() { errs[g.id-1] = g.applier.Typed.Close(save && !n.admission.AlwaysDiffered(g.id)) })
+			wait.Go(func() { errs[g.id-1] = g.applier.Typed.Close(save, n.admission.StateSeemsWrong(g.id)) })
 		}
 		wait.Wait()
 	}
-	return cmp.Or(errs...)
+	return errors.Join(errs...)
 }
 
 // noteStoreFailure makes the next start check the stores, if err says that one is damaged and the directory is this node's.

@@ -131,6 +131,7 @@ func TestCloseReportsFailedSnapshot(t *testing.T) {
 		}))
 		c.add(0, 0)
 		expectError(t, c.Nodes[1].Close(), "the state was not saved")
+		c.log.await(t, `did not stop cleanly" node=1 err="engine: the state was not saved`)
 		delete(c.Nodes, 1)
 	})
 }

@@ -24,8 +24,8 @@ type hashes struct {
 
 	mu      sync.Mutex
 	samples map[wire.NodeID][]health.Sample
-	differs map[wire.NodeID]bool // the replicas that differed from this node's when they were last compared
-	matched bool                 // a peer has had the same typed state in this run
+	differs map[wire.NodeID]wire.Slot // the replicas that differed from this node's when last compared, and since when
+	matched bool                      // a peer has had the same typed state in this run
 }
 
 // peersReadHashes reports whether no member can run a build that would misread the frames. Without a handshake, EntryLevel
@@ -108,15 +108,15 @@ func (a *Controller) compareHashes(g *group, from wire.NodeID, samples []health.
 	defer h.mu.Unlock()
 	if h.samples == nil {
 		h.samples = map[wire.NodeID][]health.Sample{}
-		h.differs = map[wire.NodeID]bool{}
+		h.differs = map[wire.NodeID]wire.Slot{}
 	}
 	h.samples[from] = samples
 	members := g.Members()
-	maps.DeleteFunc(h.differs, func(id wire.NodeID, _ bool) bool { return !members.Hears(id) })
+	maps.DeleteFunc(h.differs, func(id wire.NodeID, _ wire.Slot) bool { return !members.Hears(id) })
 	for _, id := range members.Senders {
 		switch slot, differ := health.Differ(h.samples[a.c.Node], h.samples[id]); {
-		case differ && !h.differs[id]:
-			h.differs[id] = true
+		case differ && h.differs[id] == 0:
+			h.differs[id] = slot
 			a.c.Log.Error("the state or the results of a peer differ from this node's: run 'paxbench status'",
 				"group", uint32(g.id), "peer", uint32(id), "slot", uint64(slot))
 		case !differ && slot != 0:
@@ -141,12 +141,28 @@ func (a *Controller) Divergent() (n int) {
 	return n
 }
 
-// AlwaysDiffered reports whether a group's typed state has differed from a peer's, and has matched none since the node started.
-func (a *Controller) AlwaysDiffered(id wire.GroupID) bool {
-	h := &a.groups[id-1].hashes
+// StateSeemsWrong reports whether the comparisons speak against this node's typed state in a group.
+func (a *Controller) StateSeemsWrong(id wire.GroupID) bool {
+	return a.groups[id-1].hashes.seemsWrong(a.c.Node)
+}
+
+// seemsWrong reports whether this node differs from a peer, and has either matched none since it started, or is outvoted by
+// the replicas on that peer's side. A mere difference is not enough, because the peers of a faulty node see one too.
+func (h *hashes) seemsWrong(self wire.NodeID) bool {
 	h.mu.Lock()
-	defer h.mu.Unlock()
-	return len(h.differs) > 0 && !h.matched
+	differs := maps.Clone(h.differs)
+	nodes := slices.Collect(maps.Keys(h.samples))
+	matched := h.matched
+	h.mu.Unlock()
+	others := slices.Collect(maps.Keys(differs))
+	for peer, since := range differs {
+		ours, _ := h.tally(self, nodes, since) // includes this node, but no peer that was down by then
+		_, neither := h.tally(peer, others, 1)
+		if theirs := len(others) - neither; !matched || theirs > max(ours, 1) {
+			return true
+		}
+	}
+	return false
 }
 
 // diverged reports whether a peer differed from this node when they were last compared.

@@ -27,9 +27,9 @@ func (t *Typed) BeginClose() { t.closing.Store(true) }
 // Closing reports whether BeginClose has been called.
 func (t *Typed) Closing() bool { return t.closing.Load() }
 
-// Close releases a typed state, if there is one. If save is set, it first takes a snapshot. The applier and the
-// snapshot writer must have stopped.
-func (t *Typed) Close(save bool) error {
+// Close releases a typed state, if there is one. If save is set, it first takes a snapshot, unless the state seems
+// wrong: the previous build must then get to replay the log. The applier and the snapshot writer must have stopped.
+func (t *Typed) Close(save, seemsWrong bool) error {
 	if t.sm == nil {
 		return nil
 	}
@@ -38,6 +38,11 @@ func (t *Typed) Close(save bool) error {
 		return nil
 	}
 	if t.a.sessions.Commands == 0 || t.a.applied <= t.a.snapshots.Newest() {
+		return nil
+	}
+	if seemsWrong {
+		t.a.log.Warn("the state is not saved, because it differs from the peers', so the next start replays the log: " +
+			"start the previous build, and run 'paxbench status'")
 		return nil
 	}
 	view, err := t.a.view()

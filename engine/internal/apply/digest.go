@@ -64,7 +64,7 @@ func (ds *Digests) serve() {
 func (ds *Digests) digest(done chan<- health.Digest) {
 	d := health.Digest{Slot: ds.a.applied}
 	// A benchmark's audit also compares the snapshots, for the parts that the hash leaves out.
-	if ds.a.Typed.hasSchema() && (ds.a.c.Observer == nil || !ds.a.Typed.sm.Partial()) {
+	if ds.a.Typed.HasSchema() && (ds.a.c.Observer == nil || !ds.a.Typed.sm.Partial()) {
 		ds.digestTyped(done)
 		return
 	}

@@ -31,7 +31,7 @@ func (hs *Hashes) sampleHash() {
 // a ReadState callback that has received a state.
 func (hs *Hashes) Samples(fn func([]health.Sample)) {
 	hs.a.Typed.noteDrop(true)
-	if hs.a.Typed.hasSchema() && !hs.a.Typed.sm.Outgrown() {
+	if hs.a.Typed.HasSchema() && !hs.a.Typed.sm.Outgrown() {
 		hs.a.Typed.hashes.stateSamples(true, fn)
 	} else {
 		fn(hs.plainSamples())

@@ -41,7 +41,7 @@ func (a *Applier) NextStamp() Stamp {
 	}
 	if version := a.Version(); s.Version <= version && version < a.c.Version {
 		s.early = a.c.Upgrade.HoldsCommands()
-		if a.Typed.hasSchema() && a.c.Upgrade.RunsWithoutOldBuild(a.Typed.drops.exempt.Load()) && !a.Typed.Unconfirmed() {
+		if a.Typed.HasSchema() && a.c.Upgrade.RunsWithoutOldBuild(a.Typed.drops.exempt.Load()) && !a.Typed.Unconfirmed() {
 			s.Levels = level.Levels{Level: feature.Schemas, Version: version}
 			s.marked = true
 		}
@@ -54,7 +54,7 @@ func (a *Applier) NextStamp() Stamp {
 		s.Version = a.Version()
 	case s.Version == a.c.Version && s.Level >= feature.Schemas && a.c.Upgrade.MayRecordSchema():
 		s.Schema = a.Typed.schema
-	case a.Typed.hasSchema(), s.Level >= feature.Schemas && a.Version() >= a.c.VersionMin:
+	case a.Typed.HasSchema(), s.Level >= feature.Schemas && a.Version() >= a.c.VersionMin:
 		// This build cannot describe a version below its own.
 		s.Version = a.Version()
 	}
@@ -70,7 +70,7 @@ func (a *Applier) missingLevels() level.Levels {
 	if !a.shared.hashing.Load() { // a block of that level starts the hash of the results
 		have.Level = min(have.Level, feature.ResultHash-1)
 	}
-	if a.Typed.sm != nil && !a.Typed.hasSchema() {
+	if a.Typed.sm != nil && !a.Typed.HasSchema() {
 		have.Level = min(have.Level, feature.Schemas-1)
 	}
 	if have == (level.Levels{Level: feature.Highest, Version: a.c.Version}) {
@@ -174,7 +174,7 @@ func (a *Applier) hashResults() {
 }
 
 func (a *Applier) resultChecksum() uint32 {
-	if a.Typed.hasSchema() {
+	if a.Typed.HasSchema() {
 		return a.Typed.sm.ResultChecksum()
 	}
 	return a.replies.Checksum()

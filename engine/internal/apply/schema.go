@@ -26,7 +26,7 @@ type Typed struct {
 	build  buildCheck
 	drops  drops
 
-	recorded atomic.Bool // the last result of HasSchema
+	recorded atomic.Bool // the last result of upkeep.Typed.HasSchema
 	closing  atomic.Bool // see BeginClose
 	trying   atomic.Bool // a trial is queued or running
 	trial    atomic.Pointer[trial]
@@ -52,12 +52,12 @@ var errNotTyped = errors.New("the data has the schema of a typed state machine, 
 // Schema returns this build's schema, or nil if the state machine has none.
 func (t *Typed) Schema() []byte { return t.schema }
 
-// hasSchema reports whether the state holds the schema of the version in force.
-func (t *Typed) hasSchema() bool { return t.recorded.Load() }
+// HasSchema reports whether the state holds the schema of the version in force.
+func (t *Typed) HasSchema() bool { return t.recorded.Load() }
 
 // LacksSchema reports whether this build's schema has yet to be recorded.
 func (t *Typed) LacksSchema() bool {
-	return t.sm != nil && (!t.hasSchema() || t.a.Version() < t.a.c.Version)
+	return t.sm != nil && (!t.HasSchema() || t.a.Version() < t.a.c.Version)
 }
 
 // recordSchema puts the schema of a version in force, unless the version has one.
@@ -71,7 +71,7 @@ func (t *Typed) recordSchema(version int, schema []byte) error {
 	case string(schema) == pendingMark:
 		t.drops.marked = t.a.run.slot
 		return nil
-	case version < max(from, t.a.c.VersionMin), version == from && t.hasSchema():
+	case version < max(from, t.a.c.VersionMin), version == from && t.HasSchema():
 		return nil
 	}
 	t.a.enter(callMigrate)
@@ -154,7 +154,7 @@ func (t *Typed) trialFailed() bool {
 // samplesState reports whether the samples for the peers are hashes of a typed state. Commands wait for the hash of a large
 // state only after SampleStatesFor.
 func (t *Typed) samplesState() bool {
-	if !t.hasSchema() {
+	if !t.HasSchema() {
 		return false
 	}
 	until := t.hashes.wantedUntil.Load()

@@ -230,8 +230,8 @@ func (a *Applier) decode(f *snapshot.File, state func(io.Reader) error) error {
 	if _, err := io.Copy(io.Discard, src); err != nil {
 		return err
 	}
-	if version > 0 {
-		a.snapshots.VersionFrom(f.Meta.Slot) // the file does not say when the version rose
+	if version > 0 || a.Typed.sm != nil {
+		a.snapshots.VersionFrom(f.Meta.Slot) // the file does not say when the version rose, or which build wrote it
 	}
 	a.shared.version.Store(int32(version))
 	a.Typed.stateReplaced()

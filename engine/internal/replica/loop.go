@@ -350,7 +350,7 @@ func (l *Loop) step(f *wire.Buffer) {
 	if m := &l.msg; m.Kind == wire.KindFetch && slices.Contains(l.Members().Senders, m.From) {
 		l.snapshots.Fetching(m.From, m.Chosen)
 	}
-	if l.asksForWholeLog(&l.msg) && l.snapshots.ServeEmpty(l.msg.From) {
+	if l.asksForWholeLog(&l.msg) && l.serveEmpty(&l.msg) {
 		return
 	}
 	if s := l.core.Lacks(&l.msg); s != 0 {
@@ -371,6 +371,14 @@ func (l *Loop) step(f *wire.Buffer) {
 func (l *Loop) asksForWholeLog(m *wire.Message) bool {
 	return (m.Kind == wire.KindFetch || m.Kind == wire.KindHealRequest) && m.Slot == 1 && m.Chosen == 0 &&
 		slices.Contains(l.Members().Senders, m.From) && !slices.Contains(l.c.Auxiliary, m.From)
+}
+
+// serveEmpty handles a request for the whole log, or returns false if the core should answer it.
+func (l *Loop) serveEmpty(m *wire.Message) bool {
+	if l.applier.Typed.HasSchema() && l.snapshots.LeavesEmptyToLeader(m.From, m.Kind) {
+		return true
+	}
+	return l.snapshots.ServeEmpty(m.From)
 }
 
 // addsBacklog reports whether l.msg would add work for the disk or the state machine. An overloaded group drops such

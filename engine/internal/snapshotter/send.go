@@ -91,7 +91,7 @@ func (k *Keeper) Send(peer wire.NodeID, asked wire.Slot) {
 			return
 		}
 	}
-	if k.leavesToLeader(peer) {
+	if k.store != nil && k.leavesToLeader(peer) { // each store would write a copy of its state
 		return
 	}
 	x := &send{peer: peer, acks: make(chan Ack, acksMax)}
@@ -106,16 +106,16 @@ func (k *Keeper) Send(peer wire.NodeID, asked wire.Slot) {
 	k.host.Go(func() { k.finish(x, k.run(x)) })
 }
 
-// leaderFirst is how long a peer gets to find the leader, before a follower writes a snapshot for it.
+// leaderFirst is how long a peer gets to find the leader, before a follower serves it.
 const leaderFirst = 4 * Retry
 
 // requests holds the times of the first and the latest in a series of requests.
 type requests struct{ first, last int64 }
 
 // leavesToLeader reports whether to ignore a peer's request for now. A node that has just started asks every peer until it
-// hears from the leader, and each store would write a copy of its state. The caller must hold sends.mu.
+// hears from the leader. The caller must hold sends.mu.
 func (k *Keeper) leavesToLeader(peer wire.NodeID) bool {
-	if k.store == nil || k.c.Follows == nil || !k.c.Follows() {
+	if !k.follows() {
 		return false
 	}
 	now := k.host.Now()
@@ -127,6 +127,8 @@ func (k *Keeper) leavesToLeader(peer wire.NodeID) bool {
 	k.sends.asked[peer] = r
 	return now-r.first < int64(leaderFirst)
 }
+
+func (k *Keeper) follows() bool { return k.c.Follows != nil && k.c.Follows() }
 
 // Acked passes a peer's acknowledgement to the transfer for that peer. It never blocks.
 func (k *Keeper) Acked(peer wire.NodeID, a Ack) {

@@ -8,6 +8,7 @@ import (
 
 // A later build may be unable to execute the log from before the state machine's version rose. So the state is saved then, and
 // an empty peer gets a snapshot instead of that log. The log is not trimmed, because subscribers and lagging peers use it.
+// The same goes for the log before a typed state's loaded snapshot, because its commands may have been edited since.
 
 // ErrNoSave is the error of a state machine that takes no snapshots by design.
 var ErrNoSave = errors.New("engine: Simple.Save is not set")
@@ -18,17 +19,30 @@ func (k *Keeper) VersionRose(s wire.Slot) {
 	k.VersionFrom(s)
 }
 
-// VersionFrom notes that the slots up to s may belong to an earlier version. Only the applier may call it.
+// VersionFrom notes that the slots up to s may belong to an earlier version or build. Only the applier may call it.
 func (k *Keeper) VersionFrom(s wire.Slot) { k.versionFrom.Store(uint64(s)) }
 
 // VersionUnsaved reports whether a restart would execute slots of an earlier version.
 func (k *Keeper) VersionUnsaved() bool { return k.versionRose.Load() > uint64(k.Durable()) }
 
+// LeavesEmptyToLeader reports whether a follower should ignore an empty peer's request, so that the peer gets the leader's
+// state even if the replicas differ. A recovery request goes to the leader too. A peer that cannot hear the leader keeps
+// sending a Fetch, which is therefore ignored only at first.
+func (k *Keeper) LeavesEmptyToLeader(peer wire.NodeID, request wire.Kind) bool {
+	if !k.follows() {
+		return false
+	}
+	k.sends.mu.Lock()
+	defer k.sends.mu.Unlock()
+	return request == wire.KindHealRequest || k.leavesToLeader(peer)
+}
+
 // ServeEmpty handles a peer's request for the first slot. It returns false if the peer should get the log, which is also
-// the only way to catch up while snapshots fail.
+// the only way to catch up while the snapshot that it needs cannot be written.
 func (k *Keeper) ServeEmpty(peer wire.NodeID) bool {
 	from := wire.Slot(k.versionFrom.Load())
-	if from == 0 || k.Fault() != "" || k.foundNoSnapshot(peer) {
+	unwritable := k.Fault() != "" && k.Newest() < from
+	if from == 0 || unwritable || k.foundNoSnapshot(peer) {
 		return false
 	}
 	if !k.VersionUnsaved() { // otherwise the peer asks again
