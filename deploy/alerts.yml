@@ -1,10 +1,11 @@
 # Alert rules for Prometheus. Scrape each node's --http address; prometheus.yml shows how.
 # Each description gives the first step to take.
+# An installation is the nodes that have the same labels job, namespace (which may be absent) and cluster.
 groups:
   - name: paxbench
     rules:
       - alert: PaxbenchNoLeader
-        expr: min by (cluster) (paxbench_groups_without_leader) > 0
+        expr: min by (job, namespace, cluster) (paxbench_groups_without_leader) > 0
         for: 15s
         labels: {severity: critical}
         annotations:
@@ -14,7 +15,8 @@ groups:
       - alert: PaxbenchAllDown
         expr: |
           absent(paxbench_ready)
-          or (group by (cluster) (max_over_time(paxbench_ready[6h])) unless on (cluster) paxbench_ready)
+          or (group by (job, namespace, cluster) (max_over_time(paxbench_ready[6h]))
+            unless on (job, namespace, cluster) paxbench_ready)
         for: 15s
         labels: {severity: critical}
         annotations:
@@ -23,11 +25,14 @@ groups:
       # Older builds do not report how many nodes to expect, so the rule uses the last hour's highest count.
       - alert: PaxbenchNodesMissing
         expr: |
-          count by (cluster) (
-            group by (cluster, node) (paxbench_ready) unless on (cluster, node) paxbench_groups_removed > 0
+          count by (job, namespace, cluster) (
+            group by (job, namespace, cluster, node) (paxbench_ready)
+            unless on (job, namespace, cluster, node) paxbench_groups_removed > 0
           ) < (
-            1 + max by (cluster) (paxbench_peers_expected unless on (cluster, node) paxbench_groups_removed > 0)
-            or max_over_time(count by (cluster) (group by (cluster, node) (paxbench_ready))[1h:1m])
+            1 + max by (job, namespace, cluster) (
+              paxbench_peers_expected unless on (job, namespace, cluster, node) paxbench_groups_removed > 0)
+            or max_over_time(
+              count by (job, namespace, cluster) (group by (job, namespace, cluster, node) (paxbench_ready))[1h:1m])
           )
         for: 2m
         labels: {severity: warning}
@@ -49,7 +54,7 @@ groups:
           summary: Node {{ $labels.node }} of cluster {{ $labels.cluster }} is not ready
           description: "The node's /readyz endpoint gives the reason. Until the node is ready, the cluster may not survive the loss of another node."
       - alert: PaxbenchPeerUnreachable
-        expr: paxbench_peers_unreachable > 0 unless on (cluster, node) paxbench_groups_removed > 0
+        expr: paxbench_peers_unreachable > 0 unless on (job, namespace, cluster, node) paxbench_groups_removed > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -100,21 +105,21 @@ groups:
           summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} has {{ $value | humanize1024 }}B of memory left"
           description: Raise its memory limit, which needs no restart, or shrink the state. The other nodes hold the same state.
       - alert: PaxbenchStoreRefusesGrowth
-        expr: max by (cluster) (paxbench_groups_refusing_growth) > 0
+        expr: max by (job, namespace, cluster) (paxbench_groups_refusing_growth) > 0
         for: 10s
         labels: {severity: critical}
         annotations:
           summary: The store of cluster {{ $labels.cluster }} refuses to grow, because its nodes are short of memory or disk space
           description: "Run 'paxbench status' to see which. Add more, or delete keys and run 'paxbench kv compact'. Writes then resume."
       - alert: PaxbenchQuotaNearlyUsed
-        expr: max by (cluster) (paxbench_store_quota_used_ratio) >= 0.9
+        expr: max by (job, namespace, cluster) (paxbench_store_quota_used_ratio) >= 0.9
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: The store of cluster {{ $labels.cluster }} has used {{ $value | humanizePercentage }} of its quota
           description: "Raise --kv-quota on all nodes, or delete keys and run 'paxbench kv compact'. At the quota, writes that would grow the store are refused."
       - alert: PaxbenchManyDeletedKeys
-        expr: max by (cluster) (paxbench_store_deleted_keys > paxbench_store_keys) >= 10000
+        expr: max by (job, namespace, cluster) (paxbench_store_deleted_keys > paxbench_store_keys) >= 10000
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -128,7 +133,7 @@ groups:
           summary: Node {{ $labels.node }} of cluster {{ $labels.cluster }} cannot write its log, and does not vote
           description: "Run 'paxbench status' to see whether the disk is full, file descriptors have run out or the disk hangs."
       - alert: PaxbenchSlowDisk
-        expr: histogram_quantile(0.99, sum by (cluster, node, le) (rate(paxbench_fsync_seconds_bucket[5m]))) > 0.1
+        expr: histogram_quantile(0.99, sum by (job, namespace, cluster, node, le) (rate(paxbench_fsync_seconds_bucket[5m]))) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -148,7 +153,7 @@ groups:
           summary: Node {{ $labels.node }} of cluster {{ $labels.cluster }} has set damaged data aside, or recovered lost data
           description: "Run 'paxbench status' to see what happened, and check the node's disk. The alert ends when you delete the files that status names."
       - alert: PaxbenchManyElections
-        expr: sum by (cluster) (increase(paxbench_elections_won_total[10m])) > 3 * max by (cluster) (paxbench_groups)
+        expr: sum by (job, namespace, cluster) (increase(paxbench_elections_won_total[10m])) > 3 * max by (job, namespace, cluster) (paxbench_groups)
         labels: {severity: warning}
         annotations:
           summary: The leader of cluster {{ $labels.cluster }} changes frequently
@@ -162,7 +167,7 @@ groups:
       # unconfirmed_address is left out, because every restart at a new IP address causes it until the name resolves again.
       # If it lasts, PaxbenchPeerUnreachable fires.
       - alert: PaxbenchPeerRefused
-        expr: sum by (cluster, node, reason) (increase(paxbench_connections_rejected_total{reason=~"wrong_cluster|wrong_founding|wrong_settings|twin|forgotten_votes|wrong_version"}[5m])) > 0
+        expr: sum by (job, namespace, cluster, node, reason) (increase(paxbench_connections_rejected_total{reason=~"wrong_cluster|wrong_founding|wrong_settings|twin|forgotten_votes|wrong_version"}[5m])) > 0
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -188,7 +193,7 @@ groups:
           summary: Node {{ $labels.node }} of cluster {{ $labels.cluster }} has an invalid certificate, or refuses its renewal
           description: "Run 'paxbench status' to see why, and correct the files. Do not restart the node before that."
       - alert: PaxbenchBusy
-        expr: sum by (cluster) (rate(paxbench_busy_total[5m])) > 0
+        expr: sum by (job, namespace, cluster) (rate(paxbench_busy_total[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:

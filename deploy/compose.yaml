@@ -10,6 +10,7 @@ x-node: &node
   command:
     - serve
     - --start=auto
+    # Give each installation its own ID before its first start, so that nodes, clients and alerts tell them apart.
     - --cluster-id=7
     # The nodes reach each other by their services' names. The spare IDs let a node join without a restart of the others.
     - --peer-addrs=1=n1:7001,2=n2:7001,3=n3:7001,4=n4:7001,5=n5:7001,6=n6:7001

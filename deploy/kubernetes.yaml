@@ -117,6 +117,7 @@ spec:
           args:
             - serve
             - --start=auto
+            # Give each installation its own ID before its first start, so that nodes, clients and alerts tell them apart.
             - --cluster-id=7
             - --config=/config/$(POD_NAME)
             - --listen=0.0.0.0:7001

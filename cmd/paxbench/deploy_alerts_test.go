@@ -13,7 +13,7 @@ import (
 
 // TestDeployedAlertsSeeMissingPods checks that an alert fires when pods disappear, even though Prometheus then stops
 // scraping them instead of marking them as down. No alert may fire for a member that was removed on purpose. Replicas that
-// diverge must raise an alert too.
+// diverge must raise an alert too. A healthy neighbour must hide nothing, even if it has the same cluster ID.
 func TestDeployedAlertsSeeMissingPods(t *testing.T) {
 	testlong.Only(t)
 	t.Parallel()
@@ -41,10 +41,13 @@ func TestDeployedAlertsSeeMissingPods(t *testing.T) {
 		{"memory is short", 3, 2, false, "PaxbenchMemoryNearlyFull"},
 		{"disk space is short", 3, 2, false, "PaxbenchDiskNearlyFull"},
 		{"the store is full", 3, 2, false, "PaxbenchStoreRefusesGrowth"},
+		{"all is well beside neighbours", 3, 2, true, ""},
+		{"only the neighbours have leaders", 3, 2, true, "PaxbenchNoLeader"},
+		{"only the neighbours have all pods", 2, 2, true, "PaxbenchNodesMissing"},
 		{"one pod is gone", 2, 2, false, "PaxbenchNodesMissing"},
 		{"one pod of an older build is gone", 2, 0, false, "PaxbenchNodesMissing"},
 		{"all pods are gone", 0, 2, false, "PaxbenchAllDown"},
-		{"only another cluster is left", 0, 2, true, "PaxbenchAllDown"},
+		{"only the neighbours are left", 0, 2, true, "PaxbenchAllDown"},
 	} {
 		fmt.Fprintf(&b, "- name: %s\n  interval: 1m\n  input_series:\n", x.name)
 		series := func(name string, cluster, node, before, after int) {
@@ -81,8 +84,11 @@ func TestDeployedAlertsSeeMissingPods(t *testing.T) {
 			}
 			fmt.Fprintf(&b, line+line, "free", resource, free, "warning", resource, 100)
 		}
+		if x.alert == "PaxbenchNoLeader" {
+			series("groups_without_leader", 7, 1, 0, 1)
+		}
 		if x.neighbour {
-			series("ready", 8, 1, 1, 1)
+			writeNeighbours(&b)
 		}
 		want := ""
 		if x.alert != "" {
@@ -97,5 +103,18 @@ func TestDeployedAlertsSeeMissingPods(t *testing.T) {
 	}
 	if out, err := exec.Command("promtool", "test", "rules", file).CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+// writeNeighbours adds the series of healthy installations, each of which differs from the tested one in a single label.
+func writeNeighbours(b *strings.Builder) {
+	for _, labels := range []string{
+		`job="pods",cluster="8"`, `job="staging",cluster="7"`, `job="pods",namespace="staging",cluster="7"`,
+	} {
+		for node := 1; node <= 3; node++ {
+			for name, value := range map[string]int{"ready": 1, "peers_expected": 2, "groups_without_leader": 0} {
+				fmt.Fprintf(b, "  - {series: 'paxbench_%s{%s,node=\"%d\"}', values: %d+0x15}\n", name, labels, node, value)
+			}
+		}
 	}
 }

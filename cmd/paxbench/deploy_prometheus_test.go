@@ -63,11 +63,15 @@ func dashboardQueries(t *testing.T) map[string]string {
 	queries := map[string]string{}
 	for _, p := range board.Panels {
 		for _, q := range p.Targets {
-			if strings.Contains(q.Expr, "job=") {
+			const installation = `{job="$job",namespace="$namespace",cluster="$cluster"}`
+			if strings.Count(q.Expr, installation) != strings.Count(q.Expr, "paxbench_") {
+				t.Errorf("the panel %q mixes installations", p.Title)
+			}
+			if strings.Count(q.Expr, "job=") != strings.Count(q.Expr, installation) {
 				t.Errorf("the panel %q is empty if the job has another name, as under Kubernetes", p.Title)
 			}
-			queries[p.Title+" "+q.RefID] = strings.NewReplacer("$cluster", "7", "$__rate_interval", "30s", "$__range",
-				"5m").Replace(q.Expr)
+			queries[p.Title+" "+q.RefID] = strings.NewReplacer("$job", "paxbench", "$namespace", "", "$cluster", "7",
+				"$__rate_interval", "30s", "$__range", "5m").Replace(q.Expr)
 		}
 	}
 	if len(queries) < 15 {
