@@ -1,12 +1,16 @@
 package main
 
 import (
+	"context"
 	"crypto/rand"
 	"fmt"
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -99,50 +103,144 @@ func TestFullDiskIsRescued(t *testing.T) {
 	}
 }
 
+// fullCluster has three stores that have filled their disks, and hold the key k.
+type fullCluster struct {
+	*memberCluster
+	raw rawKV
+}
+
+func newFullCluster(t *testing.T) fullCluster {
+	ownMounts(t)
+	c := fullCluster{memberCluster: founders(t, 3, 3)}
+	for id, dir := range c.dirs {
+		disk := filepath.Dir(dir)
+		noError(t, unix.Mount("tmpfs", disk, "tmpfs", 0, "size=128m"))
+		t.Cleanup(func() { noError(t, unix.Unmount(disk, unix.MNT_DETACH)) })
+		c.start(id, "--bootstrap")
+	}
+	c.raw = dialRaw(t, c.addrs[1], c.addrs[2], c.addrs[3])
+	awaitGrowth(c.raw, kv.StatusOK)
+	kvAt(c.memberCluster, 1, "put k before", exitOK, "")
+	fillStore(c.memberCluster, c.raw)
+	return c
+}
+
+func (c fullCluster) start(id wire.NodeID, more ...string) {
+	more = append(more, "--store", "disk", "--election-timeout", "2s", "--keep-slow-leader") // the advice depends on the leader
+	c.servers[id] = startServer(c.t, serveArgs(int(id), c.dirs[id], c.peers[id], more...)...)
+}
+
+func (c fullCluster) resize(id wire.NodeID, size string) {
+	noError(c.t, unix.Mount("", filepath.Dir(c.dirs[id]), "", unix.MS_REMOUNT, "size="+size))
+}
+
+// rebuild starts a stopped node as "Bring a node back" says.
+func (c fullCluster) rebuild(id wire.NodeID) {
+	noError(c.t, os.RemoveAll(filepath.Join(c.dirs[id], "state")))
+	c.start(id, "--rebuild-store")
+}
+
+// outrunLog writes more than the log of a full disk keeps. Even refused writes pass through it.
+func (c fullCluster) outrunLog() {
+	value := make([]byte, 128<<10)
+	for range 250 {
+		rand.Read(value)
+		c.raw.status(kv.AppendPut(nil, []byte("0/0"), value))
+	}
+}
+
+// keepWriting overwrites k, and offers up to 1 MB/s for another key. stop returns the last value of k.
+func (c fullCluster) keepWriting() (stop func() string) {
+	var stopped atomic.Bool
+	var writer sync.WaitGroup
+	var last string
+	writer.Go(func() {
+		bulk := make([]byte, 50_000)
+		for n := 0; !stopped.Load(); n++ {
+			rand.Read(bulk)
+			_, _ = c.raw.Do(context.Background(), kv.AppendPut(nil, []byte("bulk"), bulk)) // the store may refuse it
+			last = fmt.Sprintf("%06d", n)
+			reply, err := c.raw.Do(context.Background(), kv.AppendPut(nil, []byte("k"), []byte(last)))
+			if err != nil || kv.Status(reply[0]) != kv.StatusOK {
+				c.t.Errorf("write %d: %v, %v", n, reply, err)
+				return
+			}
+			time.Sleep(50 * time.Millisecond)
+		}
+	})
+	stop = func() string {
+		stopped.Store(true)
+		writer.Wait()
+		return last
+	}
+	c.t.Cleanup(func() { stop() })
+	return stop
+}
+
+func (c fullCluster) awaitOK(command string, args ...string) {
+	c.t.Helper()
+	testcluster.Eventually(c.t, fmt.Sprint(command, args, " succeeds"), func() bool {
+		code, _, _ := c.admin(command, args...)
+		return code == exitOK
+	})
+}
+
+func (c fullCluster) awaitAdvice(texts ...string) {
+	c.t.Helper()
+	testcluster.Eventually(c.t, fmt.Sprint("status says ", texts), func() bool {
+		_, out, _ := c.admin("status")
+		return !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(out, text) })
+	})
+}
+
 // A node that has missed the log of a full store can neither take a snapshot, nor apply the deletions that would make room
 // for one. status must point to the manual's steps, and they must work without deleting a key or enlarging the others' disks.
 func TestNodeReturnsToFullDisks(t *testing.T) {
 	testlong.Only(t)
 	t.Parallel()
-	ownMounts(t)
-	c := founders(t, 3, 3)
-	start := func(id wire.NodeID, more ...string) {
-		c.servers[id] = startServer(t, serveArgs(int(id), c.dirs[id], c.peers[id], append(more, "--store", "disk")...)...)
-	}
-	for id, dir := range c.dirs {
-		disk := filepath.Dir(dir)
-		noError(t, unix.Mount("tmpfs", disk, "tmpfs", 0, "size=128m"))
-		t.Cleanup(func() { noError(t, unix.Unmount(disk, unix.MNT_DETACH)) })
-		start(id, "--bootstrap")
-	}
-	raw := dialRaw(t, c.addrs[1], c.addrs[2], c.addrs[3])
-	awaitGrowth(raw, kv.StatusOK)
-	kvAt(c, 1, "put k before", exitOK, "")
-	fillStore(c, raw)
+	c := newFullCluster(t)
 	c.servers[3].end(t)
-	value := make([]byte, 128<<10)
-	for range 250 { // even refused writes pass through the log
-		rand.Read(value)
-		raw.status(kv.AppendPut(nil, []byte("0/0"), value))
-	}
-	kvAt(c, 1, "put k missed", exitOK, "")
-	start(3)
-	testcluster.Eventually(t, "status has the remedy", func() bool {
-		_, out, _ := c.admin("status")
-		return strings.Contains(out, "Bring a node back")
-	})
+	c.outrunLog()
+	kvAt(c.memberCluster, 1, "put k missed", exitOK, "")
+	c.start(3)
+	c.awaitAdvice("Bring a node back")
 
 	c.servers[3].end(t)
-	noError(t, unix.Mount("", filepath.Dir(c.dirs[3]), "", unix.MS_REMOUNT, "size=256m"))
-	noError(t, os.RemoveAll(filepath.Join(c.dirs[3], "state")))
-	start(3, "--rebuild-store")
-	testcluster.Eventually(t, "node 3 leads", func() bool {
-		code, _, _ := c.admin("transfer", "--to", "3")
-		return code == exitOK
-	})
+	c.resize(3, "256m")
+	c.rebuild(3)
+	c.awaitOK("transfer", "--to", "3")
 	c.kill(1)
-	kvAt(c, 3, "get k", exitOK, "missed")
-	kvAt(c, 3, "put k after", exitOK, "")
+	kvAt(c.memberCluster, 3, "get k", exitOK, "missed")
+	kvAt(c.memberCluster, 3, "put k after", exitOK, "")
+}
+
+// Full disks are enlarged in turn, and each node misses the log meanwhile. status must blame the leader's disk, and its advice
+// must lead to a healthy cluster while writes go on.
+func TestFullDisksAreEnlargedUnderWrites(t *testing.T) {
+	testlong.Only(t)
+	t.Parallel()
+	c := newFullCluster(t)
+	c.awaitOK("transfer", "--to", "1")
+	stop := c.keepWriting()
+	enlarge := func(id wire.NodeID) {
+		c.awaitOK("status", "--may-stop", fmt.Sprint(id))
+		c.servers[id].end(t)
+		c.outrunLog()
+		c.resize(id, "2g")
+		c.start(id)
+	}
+	enlarge(3)
+	c.awaitAdvice("may lack the room to write a snapshot for it", "rebuild the store of node 3")
+	c.servers[3].end(t)
+	c.rebuild(3)
+	c.awaitOK("transfer", "--to", "1")
+	enlarge(2)
+	c.awaitAdvice("its leader (node 1)", "paxbench transfer --to 3 ")
+	c.awaitOK("transfer", "--to", "3")
+	enlarge(1)
+	c.awaitOK("status")
+	awaitGrowth(c.raw, kv.StatusOK)
+	kvAt(c.memberCluster, 1, "get k", exitOK, stop())
 }
 
 // shownCgroup is a directory that a node takes for its cgroup. It enforces nothing.

@@ -30,11 +30,13 @@ type program struct {
 // cluster runs nodes whose builds can be replaced, and may be refused.
 type cluster struct {
 	*testcluster.Cluster[*engine.Node]
-	t    *testing.T
+	t    testing.TB
 	next program
 	hold bool                    // Config.HoldUpgrade of the next start
 	runs map[wire.NodeID]program // the build that each node last started with
 	log  logBuffer
+
+	electionTicks int // of the next start
 }
 
 var nodeIDs = []wire.NodeID{1, 2, 3}
@@ -70,7 +72,7 @@ func (b *logBuffer) await(t *testing.T, text string) {
 // newCluster must be called inside synctest.Test, unless tcp is set.
 func newCluster(t *testing.T, tcp bool, p program) *cluster { return newClusterOf(t, 3, tcp, p) }
 
-func newClusterOf(t *testing.T, size int, tcp bool, p program) *cluster {
+func newClusterOf(t testing.TB, size int, tcp bool, p program) *cluster {
 	c := &cluster{t: t, next: p, runs: map[wire.NodeID]program{}}
 	c.Cluster = testcluster.New(t, size, tcp, func(s testcluster.NodeConfig) (*engine.Node, error) {
 		c.runs[s.Node] = c.next
@@ -79,7 +81,7 @@ func newClusterOf(t *testing.T, size int, tcp bool, p program) *cluster {
 		return engine.Open(engine.Config{Node: s.Node, Cluster: 1, Members: s.Members, Dir: s.Dir, Bootstrap: s.Bootstrap,
 			Transport: s.Transport, Listener: s.Listener, Logger: slog.New(slog.NewTextHandler(&c.log, nil)),
 			NewStateMachine: c.next.create, StateMachineVersion: c.next.version, StateMachineVersionMin: c.next.min,
-			Rejoin: wiped, HoldUpgrade: c.hold})
+			Rejoin: wiped, HoldUpgrade: c.hold, ElectionTicks: c.electionTicks})
 	})
 	if !tcp {
 		c.Net.SetFault(transport.Fault{DelayMin: time.Millisecond, DelayMax: time.Millisecond})

@@ -1,9 +1,13 @@
 package typed
 
 import (
+	"context"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/internal/test/testcluster"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -39,6 +43,14 @@ func (c *cluster) expectSum(want int, ids ...wire.NodeID) {
 	}
 }
 
+// lead makes node id the leader.
+func (c *cluster) lead(id wire.NodeID) {
+	testcluster.Eventually(c.t, "the transfer succeeds", func() bool {
+		leader := c.group(id).Status().Leader
+		return leader != 0 && c.group(leader).Transfer(c.t.Context(), id) == nil
+	})
+}
+
 // An empty node must not execute the old commands with the edited build.
 func TestReplacedNodeKeepsThePast(t *testing.T) {
 	withOldData(t, func(t *testing.T, c *cluster) {
@@ -63,7 +75,7 @@ func TestEmptyNodeGetsLeadersState(t *testing.T) {
 				check(t, c.deploy(scaledBank(2), 2))
 			}
 			c.expectSum(10, 2)
-			check(t, c.group(c.group(1).Status().Leader).Transfer(t.Context(), 1))
+			c.lead(1)
 			c.wipe(3)
 			c.Net.Cut(1, 3, true)
 			check(t, c.openAll(scaledBank(2), 3))
@@ -89,4 +101,49 @@ func TestRollbackOfOutvotedCanaries(t *testing.T) {
 		c.expectSum(6, canaries...)
 		c.log.await(t, "the state is not saved")
 	}, 3, 5)
+}
+
+// An edit that is deployed under writes leaves three states. The advice of status must spread the chosen one while writes go
+// on, so that the next version can come into force. The chosen node has neither the newest snapshot nor the replay's state.
+func TestStatusRepairsThreeStates(t *testing.T) {
+	testlong.Only(t)
+	const chosen = 2
+	fixed := scaledBank(2)
+	c := newCluster(t, true, plainBank)
+	c.electionTicks = 200 // a busy machine must not move the leader
+	for _, id := range nodeIDs {
+		check(t, errOf(addCall.Do(t.Context(), c.group(id), 1)))
+		check(t, c.deploy(fixed, id))
+	}
+	want := c.sum(chosen)
+	g := c.group(chosen)
+	writing, stop := context.WithCancel(t.Context())
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	defer stop()
+	writer.Go(func() {
+		for ; writing.Err() == nil; want += 2 {
+			if _, err := addCall.Do(t.Context(), g, 1); err != nil {
+				t.Error(err)
+				return
+			}
+			time.Sleep(5 * time.Millisecond)
+		}
+	})
+	empty := func(id wire.NodeID) {
+		c.lead(chosen)
+		c.wipe(id)
+		check(t, c.deploy(fixed, id))
+	}
+	c.awaitStatus("paxbench transfer --to NODE")
+	empty(1)
+	c.awaitStatus("discard the state of node 3")
+	empty(3)
+	c.awaitStatus("any one node may")
+	stop()
+	writer.Wait()
+	c.expectSum(want, nodeIDs...)
+	fixed.version = 1
+	check(t, c.deploy(fixed, nodeIDs...))
+	c.awaitVersion(1)
 }

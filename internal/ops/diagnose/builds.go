@@ -34,7 +34,8 @@ func (s *Status) buildFindings() (all []Finding) {
 	if diverged != nil && s.divergenceFindings() == nil {
 		all = append(all, Finding{What: admin.NodeList(diverged) + " found a peer with another state at the last comparison",
 			Do: "their logs name the group and the peer. Run the same deterministic build on all nodes, and discard the " +
-				"state of the node that is wrong. After a repair, check again in a minute"})
+				`state of the node that is wrong: see "Repair a divergence" in docs/operate/monitoring.md. ` +
+				"After a repair, check again in a minute"})
 	}
 	return all
 }

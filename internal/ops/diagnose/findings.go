@@ -149,6 +149,14 @@ func (s *Status) targetFlags() string {
 	return targetFlags
 }
 
+// transferCommand returns the command that makes the given node the leader.
+func (s *Status) transferCommand(to string) string {
+	if s.Groups != nil {
+		return fmt.Sprintf("paxbench transfer --to %s --group GROUP %s", to, s.targetFlags())
+	}
+	return fmt.Sprintf("paxbench transfer --to %s %s", to, s.targetFlags())
+}
+
 // memberFindings returns the problems of a reachable member.
 func (s *Status) memberFindings(m *Member) (all []Finding) {
 	st := m.Status
@@ -173,7 +181,7 @@ func (s *Status) memberFindings(m *Member) (all []Finding) {
 	add(st.Removed, "stop its process", "is no longer a member")
 	follows := st.Leader == s.Leader || s.Leader == 0 || st.Suspect != ""
 	add(!follows && st.Mode != "basic", "check the connections between it and the leader: its log names the peers that it cannot reach", "does not follow the leader")
-	add(follows && m.lags(), m.lagRemedy(), "lags by %s slots%s", units.Count(float64(m.Lag)), m.lagTime())
+	add(follows && m.lags(), s.lagRemedy(m), "lags by %s slots%s", units.Count(float64(m.Lag)), m.lagTime())
 	if g := m.groups; g != nil {
 		some := fmt.Sprintf("of %d groups", len(g.Leaders))
 		add(st.Suspect == "" && g.Suspect > 0, recovery, "does not vote in %d %s, because it may have lost votes", g.Suspect, some)
@@ -193,15 +201,6 @@ func (s *Status) memberFindings(m *Member) (all []Finding) {
 			units.Bytes(float64(r.Free)), units.Bytes(float64(r.Size)), units.Bytes(float64(r.Reserve)))
 	}
 	return all
-}
-
-// lagRemedy returns the advice for a member that lags.
-func (m *Member) lagRemedy() string {
-	const wait = "check again: the lag should shrink. "
-	if m.Store.DiskBytes > 0 && m.Status.DiskSize > 0 && m.Status.DiskFree < int64(m.Store.SnapshotRoom) {
-		return wait + `If not, the node may lack the room for a snapshot: see "Bring a node back" in docs/operate/shortage.md`
-	}
-	return wait + "If it grows, the node's disk or network is too slow"
 }
 
 // lags reports whether a node that answers is further behind than a busy leader's followers usually are.

@@ -193,6 +193,10 @@ func TestStatusMayStopOne(t *testing.T) {
 			sample(n[1]).Hash, n[0].report.Changed = 2, true
 		}},
 		{2, StateAttention, "No majority agrees", func(_ members, n nodes, _ *inspection) { sample(n[1]).Hash = 2 }},
+		{2, StateAttention, "is right. Then stop all nodes", func(_ members, n nodes, _ *inspection) { sample(n[1]).Hash = 2 }},
+		{5, StateAttention, "paxbench transfer --to 3 ", func(_ members, n nodes, _ *inspection) {
+			sample(n[0]).Hash, sample(n[1]).Hash = 2, 2
+		}},
 		{3, StateAttention, "node 2 has not reached the same slot", func(_ members, n nodes, _ *inspection) { sample(n[1]).Slot = 8 }},
 		{3, StateOK, "delete state/1/*.lost state/2/*.lost", func(_ members, n nodes, _ *inspection) {
 			n[1].report.Repairs = []health.Repair{{What: "x", Files: "state/1/*.lost"}, {What: "x", Files: "state/2/*.lost"}}

@@ -8,6 +8,7 @@ import (
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/base/units"
 	"github.com/paxbench/paxbench/internal/ops/admin"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -44,16 +45,55 @@ func (s *Status) divergenceFindings() (all []Finding) {
 		voters := slices.DeleteFunc(slices.Clone(c.sides[0]), s.isReadReplica)
 		if odd := slices.Concat(c.sides[1:]...); 2*len(voters) > s.stateHolders() {
 			f.Node = odd[0]
-			f.Do += fmt.Sprintf("If the majority's state is the right one, discard the state of node %d: %s", odd[0],
-				s.discardRemedy(odd[0]))
+			f.Do += s.minorityRemedy(odd[0], voters)
 		} else {
-			f.Do += "No majority agrees, so decide which node's state is right. Then stop all nodes, and create a " +
-				"new cluster from that node's directory: paxbench refound --from DIR"
+			f.Do += s.noMajorityRemedy()
 			s.unsettled = true // another node may still report its hash for this slot, and create a majority
 		}
 		all = append(all, f)
 	}
 	return all
+}
+
+// minorityRemedy returns the advice for node odd, whose state differs from that of the given majority.
+func (s *Status) minorityRemedy(odd wire.NodeID, majority []wire.NodeID) string {
+	discard := fmt.Sprintf("discard the state of node %d: %s", odd, s.discardRemedy(odd))
+	couldSpread := func(m Member) bool { return m.Node != odd && !m.auxiliary && !slices.Contains(majority, m.Node) }
+	if s.leaderSupplies() && slices.ContainsFunc(s.Members, couldSpread) {
+		discard = fmt.Sprintf("let one of its nodes lead%s:\n%s\nThen %s", s.keepLeading(),
+			s.transferCommand(fmt.Sprint(majority[0])), discard)
+	}
+	return "If the majority's state is the right one, " + discard
+}
+
+// noMajorityRemedy returns the advice for a divergence in which no state has a majority.
+func (s *Status) noMajorityRemedy() string {
+	const (
+		decide  = "No majority agrees, so decide which node's state is right. "
+		refound = "stop all nodes, and create a new cluster from that node's directory: paxbench refound --from DIR"
+	)
+	discard := s.remedy(remedy.Case{Cause: remedy.WrongData, Situation: s.situation(s.Leader)})
+	sparesOne := len(s.Members) > s.needed()
+	if !s.leaderSupplies() || !sparesOne || !discard.Has(remedy.StartEmpty) {
+		return decide + "Then " + refound
+	}
+	return decide + fmt.Sprintf("Let that node lead%s:\n%s\nThen take one node that differs from it: %s. Check again "+
+		"before you take the next.\nOnly if an emptied node still differs from the right node, %s",
+		s.keepLeading(), s.transferCommand("NODE"), advice(discard), refound)
+}
+
+// leaderSupplies reports whether there is a leader from which an empty node gets its data.
+func (s *Status) leaderSupplies() bool {
+	m := s.member(s.Leader)
+	return m != nil && m.Answers && m.Status.Mode == "multi"
+}
+
+// keepLeading returns the words that warn of leader balancing, which would undo a transfer.
+func (s *Status) keepLeading() string {
+	if s.Groups != nil {
+		return " these groups, and make it the preferred leader (--prefer) until the repair is over"
+	}
+	return ", and prefer no other (--prefer) until the repair is over"
 }
 
 // stateHolders returns the number of members that run the state machine.
