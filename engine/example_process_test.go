@@ -27,7 +27,8 @@ func Example_process() {
 	})
 	seen := typed.NewQuery(app, "seen", func(s *state, _ typed.Env, page string) (int, error) { return s.Seen[page], nil })
 	node, err := engine.Open(engine.Config{
-		Node: id, Cluster: 7, Members: members, Dir: "data", Unattended: true, NewStateMachine: app.NewStateMachine,
+		Node: id, Cluster: 7, Members: members, Dir: "data", Unattended: true,
+		NewStateMachine: app.NewStateMachine, StateMachineVersion: 1,
 	})
 	if err != nil {
 		log.Fatal(err)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"fmt"
 	"reflect"
 
 	"github.com/paxbench/paxbench/engine/internal/codec"
@@ -16,6 +17,9 @@ import (
 // The function gets a shallow copy, as by an assignment. It must replace each map, slice and pointer through which a
 // command or a migration changes the state. Derived fields need no copy. Package enginetest checks the function.
 //
+// If the function leaves a field as it is, or leaves a map shared at any depth, the node warns and copies that field itself,
+// while commands wait.
+//
 //	app.Clone(func(s *shop) { s.Stock = maps.Clone(s.Stock) })
 func (a *App[S]) Clone(clone func(shallow *S)) *App[S] {
 	a.declare("Clone", a.clone != nil)
@@ -26,7 +30,7 @@ func (a *App[S]) Clone(clone func(shallow *S)) *App[S] {
 // Clones implements upkeep.Typed.
 func (m *machine[S]) Clones() bool { return m.app.clone != nil }
 
-// clone returns a machine that can be saved and hashed while m executes commands.
+// clone returns a machine with the copy that the user's function makes.
 func (m *machine[S]) clone() (_ *machine[S], err error) {
 	defer catch(&err)
 	m.makeMaps()
@@ -38,6 +42,25 @@ func (m *machine[S]) clone() (_ *machine[S], err error) {
 	return c, nil
 }
 
+// separateClone returns a machine that can be saved and hashed while m executes commands.
+func (m *machine[S]) separateClone() (_ *machine[S], err error) {
+	defer catch(&err)
+	c, err := m.clone()
+	if err != nil {
+		return nil, err
+	}
+	missed, err := m.view.state.Separate(c.value, m.value)
+	if err != nil {
+		return nil, fmt.Errorf("typed: the state cannot be saved: copying %v: %w", missed, err)
+	}
+	if len(missed) > m.missedFields {
+		m.missedFields = len(missed)
+		m.log().Warn("the function given to App.Clone leaves fields shared, so commands wait for a slower copy: make it "+
+			"copy them, and the maps in them", "fields", missed)
+	}
+	return c, nil
+}
+
 // freeze returns a function that gives the result of encode for the present state, whenever it is called. Without
 // App.Clone, encode must run at once.
 func freeze[S, T any](m *machine[S], encode func(*machine[S]) (T, error)) (func() (T, error), error) {
@@ -45,7 +68,7 @@ func freeze[S, T any](m *machine[S], encode func(*machine[S]) (T, error)) (func(
 		result, err := encode(m)
 		return func() (T, error) { return result, nil }, err
 	}
-	c, err := m.clone()
+	c, err := m.separateClone()
 	return func() (T, error) { return encode(c) }, err
 }
 
@@ -58,7 +81,7 @@ var (
 	errCloneDiffers = errors.New("the function given to App.Clone makes a copy that differs from the state, so a snapshot " +
 		"would be wrong: copy every field, keep nil and empty apart, and copy a pointer that is stored twice only once")
 	errCloneShares = errors.New("the function given to App.Clone makes a copy that shares memory which has since been " +
-		"changed, so a snapshot would be wrong: also copy that map, slice or pointer's target")
+		"changed, so a snapshot could be wrong: also copy that map, slice or pointer's target")
 )
 
 // TryClone implements upkeep.Typed.

@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"log/slog"
 	"maps"
+	"math/big"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -87,6 +90,75 @@ func TestCloneComparesLargeState(t *testing.T) {
 	})
 }
 
+// A snapshot must not see later changes through a field that the function has missed, and must keep shared pointers shared.
+func TestCloneMissesField(t *testing.T) {
+	type user struct {
+		Tags  map[int]int
+		Total big.Int
+		Next  *user
+	}
+	type inner struct{ Empty map[int]int }
+	type state struct {
+		inner
+		Lists  [][]byte
+		Shards [2][]int
+		Limit  *float64
+		Nested map[int]struct{ inner }
+		ByID   map[int]*user
+		ByName map[string]*user
+		Blobs  map[int][]byte
+	}
+	m, _ := start(New[state]().Clone(func(s *state) {
+		s.Nested = maps.Clone(s.Nested)
+		s.Blobs = maps.Clone(s.Blobs)
+		u := *s.ByID[1]
+		u.Tags = maps.Clone(u.Tags)
+		u.Next = &u
+		s.ByID = map[int]*user{1: &u}
+	}))
+	var log logBuffer
+	m.build.Log = slog.New(slog.NewTextHandler(&log, nil))
+	u := &user{Tags: map[int]int{1: 1}, Total: *big.NewInt(5)}
+	u.Next = u
+	s := &m.state
+	*s = state{Lists: [][]byte{{1}, {}, nil}, Shards: [2][]int{nil, {1}}, Limit: new(1.0), Blobs: map[int][]byte{1: {1}},
+		Nested: map[int]struct{ inner }{0: {}, 1: {inner{map[int]int{}}}},
+		ByID:   map[int]*user{1: u}, ByName: map[string]*user{"a": u}}
+	for i, change := range []func(){
+		func() { s.Empty[1]++ },
+		func() { s.Lists[0][0]++ },
+		func() { s.Shards[1][0]++ },
+		func() { *s.Limit++ },
+		func() { s.Nested[1].Empty[1]++ },
+		func() { u.Tags[1]++ },
+		func() { u.Total.SetInt64(6) },
+	} {
+		want, err := m.save()
+		check(t, err)
+		view, err := m.Snapshot()
+		check(t, err)
+		change()
+		var got bytes.Buffer
+		check(t, errOf(view.WriteTo(&got)))
+		if !bytes.Equal(got.Bytes(), want) {
+			t.Errorf("change %d: the snapshot is %q, want %q", i, &got, want)
+		}
+	}
+	const missed = "[.ByName .Limit .Lists .Nested .Shards typed.inner.Empty]"
+	if text := strings.ReplaceAll(log.String(), "typed.state", ""); strings.Count(text, missed) != 1 {
+		t.Errorf("want one warning with %s:\n%s", missed, text)
+	}
+}
+
+// A missed map that contains itself must fail the snapshot, and not overflow the stack.
+func TestCloneMissesEndlessMap(t *testing.T) {
+	type tree map[int]tree
+	m, _ := start(New[tree]().Clone(func(*tree) {}))
+	m.makeMaps()
+	m.state[0] = m.state
+	expectError(t, errOf(m.Snapshot()), "cannot be saved")
+}
+
 type queuedJob struct {
 	Name, Owner string
 	Attempts    int
@@ -107,7 +179,42 @@ func BenchmarkPause(b *testing.B) {
 		benchmarkPause(b, "values", count, func(j queuedJob) queuedJob { return j }, func(s *map[int]queuedJob) {
 			*s = maps.Clone(*s)
 		})
+		benchmarkPause(b, "missed", count, func(j queuedJob) queuedJob { return j }, func(*map[int]queuedJob) {})
 	}
+}
+
+// BenchmarkRise measures the longest write while the version of three nodes with 48 MB rises. They share this process.
+func BenchmarkRise(b *testing.B) {
+	type state = map[int]queuedJob
+	build := func(version int) program {
+		app := New[state]().Clone(func(s *state) { *s = maps.Clone(*s) })
+		NewCommand(app, "add", func(s *state, env Env, count int) (int, error) {
+			for range count {
+				(*s)[len(*s)] = queuedJob{fmt.Sprint("monthly-report-", len(*s)), "accounting", 1, env.Now}
+			}
+			return env.Version, nil
+		})
+		return program{create: app.NewStateMachine, version: version}
+	}
+	var longest time.Duration
+	for b.Loop() {
+		c := newClusterOf(b, 3, true, build(0))
+		for range 50 {
+			c.add(10_000, 0)
+		}
+		check(b, c.deploy(build(1), 1, 2))
+		c.Stop(3)
+		check(b, c.openAll(build(1), 3))
+		for version := 0; version == 0; {
+			began := time.Now()
+			var err error
+			version, err = addCall.Do(b.Context(), c.group(1), 1)
+			check(b, err)
+			longest = max(longest, time.Since(began))
+		}
+		c.Close()
+	}
+	b.ReportMetric(longest.Seconds(), "s-pause")
 }
 
 // benchmarkPause alternates between snapshots without and with the clone.

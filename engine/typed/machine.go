@@ -54,7 +54,8 @@ type machine[S any] struct {
 	size       *sizeWatch
 	fresh      newFields
 
-	objection error // see Objection
+	objection    error // see Objection
+	missedFields int   // the number of fields in the last warning about App.Clone
 }
 
 var _ upkeep.Typed = (*machine[int])(nil)
