@@ -3,6 +3,8 @@ package transport
 import (
 	"net"
 	"time"
+
+	"github.com/paxbench/paxbench/internal/base/budget"
 )
 
 // keepAlive detects an idle connection whose other end is gone. It starts probing after 5 s, probes every 2 s, and
@@ -26,6 +28,7 @@ func tuneSocket(c net.Conn, userTimeout time.Duration) {
 	if !ok {
 		return
 	}
+	budget.LimitUnsent(t)
 	t.SetNoDelay(true)
 	t.SetKeepAliveConfig(keepAlive)
 	if raw, err := t.SyscallConn(); err == nil {

@@ -78,3 +78,18 @@ func TestConnectionsHoldNoPort(t *testing.T) {
 		c.Close()
 	}
 }
+
+// A slow client's backlog must stay in the node's queue, which the budget counts.
+func TestKernelBacklogIsLimited(t *testing.T) {
+	n, boxes := clientNode(t, Config{})
+	dialBox(t, n.Addr().String(), ClientConfig{})
+	raw, err := (<-boxes).conn.raw.(*net.TCPConn).SyscallConn()
+	if err != nil {
+		t.Fatal(err)
+	}
+	limit := 0
+	raw.Control(func(fd uintptr) { limit, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT) })
+	if err != nil || limit <= 0 || limit > 64<<10 {
+		t.Errorf("the socket takes %d unsent bytes: %v", limit, err)
+	}
+}

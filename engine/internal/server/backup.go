@@ -102,12 +102,11 @@ func (p *Port) backup(g Group, op string, digest bool, reply func(wire.Status, a
 		refuse(wire.StatusBusy, errors.New("too many backup requests are in progress: try again later"))
 		return
 	}
-	work := func() {
+	size := cmp.Or(p.s.c.BackupChunkBytes, wire.ControlBytesMax)
+	respond := func() {
 		var data []byte
 		var b any
 		if op == "next" {
-			size := cmp.Or(p.s.c.BackupChunkBytes, wire.ControlBytesMax)
-			p.awaitReplyRoom(size)
 			data, err = p.copies.next(size)
 		} else if digest {
 			b, err = g.Digest(wire.Slot(at), p.pause)
@@ -124,9 +123,24 @@ func (p *Port) backup(g Group, op string, digest bool, reply func(wire.Status, a
 			reply(wire.StatusOK, b)
 		}
 	}
-	if !p.s.host.Go(work) {
+	giveUp := func() {
 		leave()
 		refuse(wire.StatusClosed, errors.New("the node is stopping"))
+	}
+	work := func() {
+		if op != "next" {
+			respond()
+			return
+		}
+		for !p.tryRespond(p.s.chunks, size, respond) {
+			if !p.awaitReplyRoom(size) {
+				giveUp()
+				return
+			}
+		}
+	}
+	if !p.s.host.Go(work) {
+		giveUp()
 	}
 }
 

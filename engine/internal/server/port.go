@@ -78,12 +78,6 @@ func awaitRoom(g Group) {
 	}
 }
 
-// awaitReplyRoom waits until the node has memory for the next part of a stream, whose client would give up on "busy".
-func (p *Port) awaitReplyRoom(size int) {
-	for !p.conn.HasRoom(size) && p.pause() {
-	}
-}
-
 // Arriving implements transport.SlowFrameHandler. It tells the client that its block is still arriving. The client would
 // otherwise take the silence for a failure, and send the block to another node over the same slow link.
 func (p *Port) Arriving(h wire.Header) {

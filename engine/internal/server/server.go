@@ -103,12 +103,17 @@ type Server struct {
 	healthReports requestCount // health reports in progress
 	probes        requestCount
 
+	deliveries, chunks builders // of the responses to subscribers and to backups
+
 	peersMu sync.Mutex
 	peers   map[wire.NodeID]*Port // see ServePeer
 }
 
 // New returns a Server.
-func New(c Config, h Host) *Server { return &Server{c: c, host: h, peers: make(map[wire.NodeID]*Port)} }
+func New(c Config, h Host) *Server {
+	return &Server{c: c, host: h, peers: make(map[wire.NodeID]*Port),
+		deliveries: make(builders, buildersMax()), chunks: make(builders, buildersMax())}
+}
 
 // Open returns the port for a new client connection.
 func (s *Server) Open(conn Conn) *Port { return &Port{s: s, conn: conn} }

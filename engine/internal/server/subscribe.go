@@ -36,24 +36,44 @@ func (p *Port) deliver(g Group, args string, answer func(wire.Status, any)) {
 		answer(wire.StatusInvalid, api.NotHeld{Error: api.ErrAuxiliary.Error()})
 		return
 	}
-	f := &request.Feed{Next: max(from, 1)}
+	p.submitFeed(g, nil, max(from, 1), after, answer)
+}
+
+// submitFeed asks the group for slots, in a request that replaces the pending request old, which may be nil.
+func (p *Port) submitFeed(g Group, old *request.Feed, from wire.Slot, after int, answer func(wire.Status, any)) {
+	f := &request.Feed{Next: from}
 	f.Then = func() { // the event loop calls this, so shutdown cannot yet have made Host.Go fail
-		p.feed.CompareAndSwap(f, nil)
-		p.s.host.Go(func() {
-			size := 0
-			for _, c := range f.Held {
-				size += c.Value.RawLen()
-			}
-			p.awaitReplyRoom(size)
-			answerFeed(f, after, answer)
-		})
+		p.s.host.Go(func() { p.serveFeed(g, f, after, answer) })
 	}
-	if !p.feed.CompareAndSwap(nil, f) {
+	if !p.feed.CompareAndSwap(old, f) {
 		answer(wire.StatusBusy, api.NotHeld{Error: "this connection already has a pending deliver request"})
 		return
 	}
 	if !g.Feed(f) {
 		p.feed.Store(nil)
+		answer(wire.StatusClosed, api.NotHeld{Error: api.ErrClosed.Error()})
+	}
+}
+
+// serveFeed answers with the slots of f. If it must wait for memory, it gives them up, and asks for them again afterwards.
+func (p *Port) serveFeed(g Group, f *request.Feed, after int, answer func(wire.Status, any)) {
+	size := 0
+	for _, c := range f.Held {
+		size += c.Value.RawLen()
+	}
+	if p.tryRespond(p.s.deliveries, size, func() {
+		p.feed.CompareAndSwap(f, nil)
+		answerFeed(f, after, answer)
+	}) {
+		return
+	}
+	for _, c := range f.Held {
+		c.Frame.Release()
+	}
+	f.Held = nil
+	if p.awaitReplyRoom(size) {
+		p.submitFeed(g, f, f.Next, after, answer)
+	} else {
 		answer(wire.StatusClosed, api.NotHeld{Error: api.ErrClosed.Error()})
 	}
 }

@@ -57,7 +57,7 @@ func (r *MemoryReader) Read() (m Memory, ok bool) {
 func (g cgroup) memoryUsed() int64 {
 	stat := readFigures(filepath.Join(g.dir, "memory.stat"))
 	if g.v2 {
-		return stat.sum("anon", "shmem")
+		return stat.sum("anon", "shmem", "sock")
 	}
 	return stat.sum("total_rss", "total_shmem")
 }

@@ -12,7 +12,7 @@ func TestMemoryReader(t *testing.T) {
 	}{
 		"no limit": {v2, map[string]string{"cg/a/memory.max": "max\n"}, 100 << 10, 50 << 10},
 		"high": {v2, map[string]string{"cg/a/memory.max": "9000\n", "cg/a/memory.high": "8000\n",
-			"cg/a/memory.stat": "anon_thp 7\nanon 2000\nfile 6000\nshmem 100\n"}, 8000, 5900},
+			"cg/a/memory.stat": "anon_thp 7\nanon 2000\nfile 6000\nshmem 100\nsock 50\n"}, 8000, 5850},
 		"full parent": {v2, map[string]string{"cg/a/memory.max": "8000\n", "cg/memory.max": "20000\n",
 			"cg/memory.stat": "anon 19000\n"}, 20000, 1000},
 		"hidden parent": {v1, map[string]string{"cg/a/memory.limit_in_bytes": "9223372036854771712\n",

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/paxbench/paxbench/internal/base/budget"
 	"github.com/paxbench/paxbench/internal/base/openfiles"
 )
 
@@ -133,7 +134,9 @@ func (l listener) Accept() (net.Conn, error) {
 		time.Sleep(pollInterval)
 	}
 	s.crowded.Store(false)
-	return l.Listener.Accept()
+	c, err := l.Listener.Accept()
+	budget.LimitUnsent(c)
+	return c, err
 }
 
 func (s *Server) full() bool {
