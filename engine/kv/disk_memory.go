@@ -35,6 +35,8 @@ func (d *disk) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
 		time.Sleep(time.Millisecond) // stores in different synctest bubbles cannot share a channel
 		d.freeWritten()
 	}
+	d.db.BeginBatch(d.head.rows)
+	defer d.db.EndBatch()
 	d.executor.Apply(s, b, out)
 	d.account(0)
 }

@@ -50,6 +50,7 @@ type database struct {
 
 	*instance      // nil if there is none
 	migrating bool // kv.db is still a store of format 1
+	lookups   lookups
 
 	mu    sync.Mutex // guards label and its file, and keeps value files from being retired
 	label label
@@ -265,8 +266,6 @@ func (d *database) Reclaim(u tables.Usage) {
 		d.collectWhileIdle()
 	})
 }
-
-func (d *database) Get(dst, key []byte) ([]byte, error) { return d.reader(d.db).Get(dst, key) }
 
 func (d *database) Range(from, to []byte, fn func(key, value []byte) bool) error {
 	return d.reader(d.db).Range(from, to, fn)

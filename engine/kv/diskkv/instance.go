@@ -32,15 +32,12 @@ func options(f *files, readOnly bool) *pebble.Options {
 		MemTableStopWritesThreshold: 1 << 20, L0StopWritesThreshold: math.MaxInt32,
 		// Every flush spans all keys, so compacting it rewrites the whole next level, which must therefore be small.
 		L0CompactionThreshold: 8, LBaseMaxBytes: 512 << 10, MaxConcurrentCompactions: func() int { return 2 },
-		Levels: make([]pebble.LevelOptions, 7),
+		Levels: make([]pebble.LevelOptions, 7), Comparer: wholeKeys,
 	}
 	for i := range o.Levels {
 		// The low threshold gives a large value a block of its own, so that reading its neighbor stays cheap.
 		o.Levels[i] = pebble.LevelOptions{Compression: pebble.NoCompression, BlockSizeThreshold: 1,
-			TargetFileSize: min(8<<20<<i, f.memory.tableBytes)}
-		if i < 6 { // Pebble does not read the filters of the last level
-			o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
-		}
+			TargetFileSize: min(8<<20<<i, f.memory.tableBytes), FilterPolicy: bloom.FilterPolicy(filterBits)}
 	}
 	o.Experimental.LevelMultiplier = 16
 	o.Experimental.ReadSamplingMultiplier = -1

@@ -26,6 +26,11 @@ type DB interface {
 	// that wraps upkeep.ErrStoreDeleted, reads still work, and may or may not see these writes.
 	Write(puts iter.Seq2[[]byte, []byte], size int, commit bool) error
 
+	// BeginBatch makes Get cheaper for absent keys, in a store of that many records. Until EndBatch, the database may keep
+	// its files from being removed, and Get may miss the running Write. Only a Reader's methods may be called meanwhile.
+	BeginBatch(records uint64)
+	EndBatch()
+
 	// Progress returns how far the running Write is with its bodies and its garbage collection, from 0 to 1.
 	Progress() float64
 
