@@ -15,6 +15,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/join"
 	"github.com/paxbench/paxbench/engine/internal/measure"
 	"github.com/paxbench/paxbench/engine/internal/monitor"
+	"github.com/paxbench/paxbench/engine/internal/presort"
 	"github.com/paxbench/paxbench/engine/internal/scrub"
 	"github.com/paxbench/paxbench/engine/internal/timewatch"
 	"github.com/paxbench/paxbench/wire"
@@ -45,6 +46,7 @@ func (n *Node) startDuties() {
 	run(n.speed.Run)
 	run(n.scrubber.Run)
 	run(func() { timewatch.Run(&n.view) })
+	run(func() { presort.Run(&n.view, n.cpu.Cores) })
 	if n.watchesHeadroom() {
 		n.headroom.Step()
 		run(n.headroom.Run)

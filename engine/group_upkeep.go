@@ -40,6 +40,16 @@ func (u *upkeeper) run() {
 
 func (u *upkeeper) Propose(cmd []byte) ([]byte, error) { return u.g.Propose(context.Background(), cmd) }
 
+// proposeAnywhere sends a command of the store from this replica, which need not lead. See upkeep.Growth.UseProposer.
+func (u *upkeeper) proposeAnywhere(cmd []byte) {
+	const limit = 10 * time.Second
+	runner{u.g.node}.Go(func() {
+		ctx, cancel := u.g.node.view.Within(limit)
+		defer cancel()
+		_, _ = u.g.Do(ctx, cmd)
+	})
+}
+
 func (u *upkeeper) Now() time.Duration { return time.Duration(u.g.node.nanotime()) }
 
 func (u *upkeeper) Sleep(d time.Duration) error {

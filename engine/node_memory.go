@@ -29,5 +29,8 @@ func (n *Node) newStateMachine(g wire.GroupID) StateMachine {
 	if s, ok := sm.(upkeep.Watched); ok {
 		s.UseWatchMemory(n.budget().Watches)
 	}
+	if s := upkeep.BoundedOf(sm); s != nil {
+		s.Growth().UseProposer(func(cmd []byte) { n.Group(g).upkeep.proposeAnywhere(cmd) })
+	}
 	return sm
 }

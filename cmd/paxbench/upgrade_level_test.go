@@ -41,7 +41,7 @@ func (c *upgradeCluster) oldRefuses(why string, args ...string) {
 
 // TestUpgradeFromLevel1 checks that a cluster keeps level 1 and its commands while one member supports no more, even if a
 // new node loses its directory, and while a node holds the upgrade back.
-// Once the level is 5, the old build must get none of the cluster's data.
+// Once the level is 6, the old build must get none of the cluster's data.
 func TestUpgradeFromLevel1(t *testing.T) {
 	testlong.Only(t)
 	t.Parallel()
@@ -70,8 +70,8 @@ func TestUpgradeFromLevel1(t *testing.T) {
 	l.goesOn(t)
 	testcluster.Eventually(t, "status shows the held upgrade", func() bool {
 		code, out, _ := c.admin("status")
-		return code == exitOK && strings.Contains(out, "node 1, 3: level 1 (supports 5)\n") &&
-			strings.Contains(out, "node 2: level 1 (supports 5), holds the upgrade back\n")
+		return code == exitOK && strings.Contains(out, "node 1, 3: level 1 (supports 6)\n") &&
+			strings.Contains(out, "node 2: level 1 (supports 6), holds the upgrade back\n")
 	})
 	c.swap(c.old, 1)
 	l.goesOn(t)
@@ -80,13 +80,13 @@ func TestUpgradeFromLevel1(t *testing.T) {
 	c.run(c.old, 4, "--join", "--bootstrap") // it connects, but is not a member
 	l.goesOn(t)
 	c.swap(program, 2)
-	for _, line := range []string{"cluster_level=5 previous_level=1", "node 4 runs a build that does not support level 5"} {
+	for _, line := range []string{"cluster_level=6 previous_level=1", "node 4 runs a build that does not support level 6"} {
 		testcluster.Eventually(t, "node 1 logs "+line, func() bool { return strings.Contains(c.servers[1].log.String(), line) })
 	}
 	for id := range wire.NodeID(3) {
-		testcluster.Eventually(t, "the level is 5", func() bool { return c.hasLevel(id+1, 5) })
+		testcluster.Eventually(t, "the level is 6", func() bool { return c.hasLevel(id+1, 6) })
 	}
-	raw.await("the store is at level 5", func(s kv.Stats) bool { return s.Level == 5 })
+	raw.await("the store is at level 6", func(s kv.Stats) bool { return s.Level == 6 })
 
 	backup := filepath.Join(t.TempDir(), "backup")
 	if code, _, errs := spawn(t, "backup", "--targets", c.addrs[1], "--cluster-id", "7", "-o", backup); code != exitOK {
@@ -97,15 +97,15 @@ func TestUpgradeFromLevel1(t *testing.T) {
 		if code == exitOK {
 			t.Fatal("the old build was added")
 		}
-		return strings.Contains(errs, "does not support level 5")
+		return strings.Contains(errs, "does not support level 6")
 	}, "add", "4="+c.addrs[4])
 	c.audit(l, 1, 2, 3)
 	c.kill(3)
-	c.oldRefuses("the cluster is at level 5, this build supports level 1", c.args(3)...)
+	c.oldRefuses("the cluster is at level 6, this build supports level 1", c.args(3)...)
 }
 
 // TestUpgradeToValueFiles checks that the last release without value files reads the large values that this build has
-// stored while the upgrade was held. Once the level is 5, there must be value files, and that release must refuse them.
+// stored while the upgrade was held. Once the level is 6, there must be value files, and that release must refuse them.
 func TestUpgradeToValueFiles(t *testing.T) {
 	testlong.Only(t)
 	t.Parallel()
@@ -142,8 +142,8 @@ func TestUpgradeToValueFiles(t *testing.T) {
 	if n := replace(program, 2, "--hold-upgrade") + replace(c.old, 2); n > 0 {
 		t.Errorf("%d value files below level 3", n)
 	}
-	replace(program, 5)
-	replace(program, 5)
+	replace(program, 6)
+	replace(program, 6)
 	testcluster.Eventually(t, "node 1, which may lag, has value files", func() bool { return countFiles() > 0 })
 	c.audit(l, 1, 2, 3)
 	c.kill(3)
@@ -163,7 +163,7 @@ func TestUpgradeRefusesFirstReleases(t *testing.T) {
 				c.swap(program, id+1)
 				l.goesOn(t)
 			}
-			testcluster.Eventually(t, "the level is 5", func() bool { return c.hasLevel(3, 5) })
+			testcluster.Eventually(t, "the level is 6", func() bool { return c.hasLevel(3, 6) })
 			l.goesOn(t)
 			c.kill(3)
 			c.oldRefuses("needs a newer build", c.args(3)...)

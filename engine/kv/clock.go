@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/cleanup"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/internal/base/feature"
 )
@@ -45,6 +46,9 @@ func (x *executor) tick(dst []byte, c *Command) []byte {
 		x.now, x.slack = x.now+c.number, c.slack
 	}
 	_, next := x.step(x.store.expiring(), x.expired, x.expire)
+	if next != nil {
+		x.expireAwaited()
+	}
 	if dst = appendStep(dst, x.now, next != nil); x.level >= feature.ClockSlack {
 		dst = binary.AppendUvarint(dst, x.stepMax())
 	}
@@ -74,6 +78,7 @@ func runClock(h upkeep.Host) error {
 	var now, step uint64
 	var anchor, latency, before time.Duration // before is the latency of the tick before the last
 	stepMax, level2 := uint64(tickMax), false
+	pacer := cleanup.Pacer{Now: h.Now}
 	for first := true; ; first = false {
 		cmd, sent := appendTick(nil, now, step), h.Now()
 		if level2 {
@@ -81,7 +86,7 @@ func runClock(h upkeep.Host) error {
 			wanted := 3 * min(latency, before).Milliseconds()
 			cmd = binary.AppendUvarint(cmd, uint64(min(max(wanted-tickMax, 0), slackMax)))
 		}
-		p, err := h.Propose(cmd)
+		p, err := pacer.Step(cmd, nil, h.Propose)
 		if err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/cleanup"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv/internal/locks"
 	"github.com/paxbench/paxbench/internal/base/feature"
@@ -116,6 +117,8 @@ type Command struct {
 	number     uint64 // the time to live or a tick's step, in milliseconds; or the quota or the ceiling
 	slack      uint64 // for a tick; see head.slack
 	level      uint64 // the lowest level at which the store executes the command
+
+	step cleanup.Header // zero if the command has none
 }
 
 // The conditions of OpPutIf.
@@ -208,7 +211,7 @@ func (c *Command) decode(p []byte) (ok bool) {
 	var rest []byte
 	c.Key, rest, ok = cutBytes(p[1:])
 	if !ok || len(c.Key) > KeyBytesMax {
-		return false
+		return c.decodeSized(p[1:])
 	}
 	switch c.Op {
 	case OpGet, OpDelete:
@@ -233,6 +236,21 @@ func (c *Command) decode(p []byte) (ok bool) {
 	return c.decodeUpgraded(rest)
 }
 
+// decodeSized decodes what follows the first byte of a step that has a header.
+func (c *Command) decodeSized(p []byte) (ok bool) {
+	if c.step, p, ok = cleanup.CutHeader(p); !ok || len(c.step.From) > KeyBytesMax {
+		return false
+	}
+	if c.Key, p, ok = cutBytes(p); !ok || len(c.Key) > KeyBytesMax || !c.decodeUpgraded(p) {
+		return false
+	}
+	c.level = feature.SizedSteps
+	if c.Op == OpOnce {
+		return Op(c.Value[0]) == OpDeletePrefix
+	}
+	return c.Op == OpDeletePrefix || c.Op == OpCompact || c.Op == opTick
+}
+
 // decodeUpgraded decodes the arguments of an operation that needs a level.
 func (c *Command) decodeUpgraded(args []byte) bool {
 	d := decode(args)
@@ -253,7 +271,7 @@ func (c *Command) decodeUpgraded(args []byte) bool {
 		}
 		c.Old, c.Value = args[:resultAt], args[resultAt:]
 		var inner Command
-		return operations[c.Value[0]].inOnce && inner.decode(c.Value)
+		return operations[c.Value[0]].inOnce && inner.decode(c.Value) && inner.step.Keys == 0
 	case locks.OpAcquire, locks.OpRelease, locks.OpWithdraw:
 		c.Value = args
 		_, ok := locks.Decode(c.Key, args)
@@ -268,6 +286,10 @@ func (c *Command) decodeUpgraded(args []byte) bool {
 			return false
 		}
 	case opTick:
+		if len(c.Key) > 0 { // see appendExpire
+			c.level = feature.SizedSteps
+			return len(args) == 0
+		}
 		if c.version, c.number = d.Uvarint(), d.Uvarint(); len(d.Rest) > 0 {
 			c.level, c.slack = 2, d.Uvarint()
 		}

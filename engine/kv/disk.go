@@ -20,8 +20,9 @@ type disk struct {
 	usage  tables.Usage // of the database, once the last flush has ended
 	old    *tables.Old  // a store of format 1 that was opened for reading
 
-	dirty    buffer // the writes since the last commit began
-	flushing buffer // the writes of the last commit, which also serve as a cache
+	dirty      buffer // the writes since the last commit began
+	flushing   buffer // the writes of the last commit, which also serve as a cache
+	remembered buffer // see store.remember; it is empty between batches
 
 	// fronts holds, for the tables that are read as queues, a key that no entry precedes. Reading from there skips what
 	// the database still remembers of deleted entries.
@@ -45,7 +46,8 @@ type disk struct {
 // OnDisk is plumbing for package diskkv. Call diskkv.New instead.
 func OnDisk(db tables.DB) engine.DiskStateMachine {
 	d := &disk{db: db, budget: tables.DefaultMemory, pool: new(tables.Buffers)}
-	d.store, d.diskReader = d, diskReader{from: db, buffers: []*buffer{&d.flushing, &d.dirty}, failed: d.fail}
+	d.store = d
+	d.diskReader = diskReader{from: db, buffers: []*buffer{&d.remembered, &d.flushing, &d.dirty}, failed: d.fail}
 	return d
 }
 
@@ -54,6 +56,9 @@ func (d *disk) lookup(key []byte) record { return d.withValue(d.peek(key)) }
 
 // peek implements store.
 func (d *disk) peek(key []byte) record { return d.find(key, d.dead > 0) }
+
+// lookupDeleted implements store.
+func (d *disk) lookupDeleted(key []byte) record { return d.findDeleted(key) }
 
 // write implements store.
 func (d *disk) write(old record, it *item) {
@@ -120,6 +125,12 @@ func (d *disk) deleted() iter.Seq[record] { return d.queue(tableDeadRows, d.dead
 
 // expiring implements store.
 func (d *disk) expiring() iter.Seq[record] { return d.queue(tableDeadlines, d.timed) }
+
+// remember implements store.
+func (d *disk) remember(r record) {
+	d.remembered.durable = true // so that listings need not merge it
+	d.remembered.put(d.tableKey(tableOf(r.present()), r.key()), d.stored)
+}
 
 // queue yields the records that index t lists, of which there are n.
 func (d *disk) queue(t byte, n uint64) iter.Seq[record] {

@@ -38,6 +38,7 @@ func (d *disk) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
 	d.db.BeginBatch(d.head.rows)
 	defer d.db.EndBatch()
 	d.executor.Apply(s, b, out)
+	d.remembered = buffer{}
 	d.account(0)
 }
 

@@ -46,8 +46,11 @@ func (d *diskReader) find(key []byte, deleted bool) record {
 	if p := d.get(tableLive, key); len(p) > 0 || !deleted {
 		return d.decode(key, p)
 	}
-	return d.decode(key, d.get(tableDead, key))
+	return d.findDeleted(key)
 }
+
+// findDeleted is find among the deleted keys alone.
+func (d *diskReader) findDeleted(key []byte) record { return d.decode(key, d.get(tableDead, key)) }
 
 // entries yields the keys and values of a table from the given key of the database on. It leaves out each key's first
 // byte, which names the table.
@@ -142,7 +145,13 @@ func (d *diskReader) byRow(from uint64) iter.Seq[record] {
 func (d *diskReader) listed(from []byte) iter.Seq2[[]byte, record] {
 	return func(yield func([]byte, record) bool) {
 		for entry, key := range d.entries(from) {
-			r, number := d.find(key[1:], true), binary.BigEndian.Uint64(entry)
+			var r record
+			if from[0] == tableDeadRows {
+				r = d.findDeleted(key[1:])
+			} else {
+				r = d.find(key[1:], true)
+			}
+			number := binary.BigEndian.Uint64(entry)
 			if r == nil || from[0] == tableDeadlines && r.deadline() != number || from[0] != tableDeadlines && r.row() != number {
 				d.failed(errInconsistent("an index is wrong"))
 				return

@@ -71,6 +71,9 @@
 //
 // Level 5 drops old receipts of idempotency keys, and lets a lock that is a conditional write exceed the ceiling.
 //
+// Level 6 lets the proposer of a prefix deletion, a compaction or a tick limit its step, in a header after the first byte.
+// DecodeCommand skips that header. A tick with a key and no arguments deletes only that key, if it has expired.
+//
 // # Versions
 //
 // A result contains the key's version after the command. A deleted key keeps its record and its version until a

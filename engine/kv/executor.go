@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/cleanup"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv/internal/locks"
 	"github.com/paxbench/paxbench/internal/base/feature"
@@ -21,6 +22,10 @@ type executor struct {
 	feeds     feeds
 	lockWaits lockWaits
 	lockQueue lockQueue
+	propose   func(cmd []byte) // see upkeep.Growth.UseProposer; it is nil if the engine has given none
+
+	header  cleanup.Header // of the current command; zero if it has none
+	handled int            // the keys that its step has handled
 
 	left   int    // bytes still available for the current block's results
 	work   int    // units still available for the steps of the current batch; see workMax
@@ -92,6 +97,9 @@ func (x *executor) execute(dst, cmd []byte) []byte {
 	if !c.decode(cmd) || c.level > x.level {
 		return appendResult(dst, StatusMalformed, 0)
 	}
+	if c.step.Keys != 0 {
+		return x.runSized(dst, &c)
+	}
 	return x.run(dst, &c)
 }
 
@@ -107,6 +115,9 @@ func (x *executor) run(dst []byte, c *Command) []byte {
 	case OpCompact:
 		return x.compact(dst)
 	case opTick:
+		if len(c.Key) > 0 {
+			return x.expireKey(dst, c.Key)
+		}
 		return x.tick(dst, c)
 	case locks.OpAcquire, locks.OpRelease, locks.OpWithdraw:
 		return x.beyondCeiling(x.queueRoom(), func() []byte { return x.lock(dst, c) })
@@ -207,8 +218,8 @@ func (x *executor) change(old record, key, value []byte, present bool, deadline 
 		old.overwrite(version, x.slot, value)
 		return version
 	}
-	if !present && len(x.lockWaits) > 0 {
-		x.lockWaits.freed(key)
+	if len(x.lockWaits) > 0 {
+		x.lockWaits.written(key, present)
 	}
 	it := &x.next
 	it.key, it.value, it.present, it.deadline, it.slot, it.version = key, value, present, deadline, x.slot, version

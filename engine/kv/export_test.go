@@ -2,11 +2,12 @@ package kv
 
 // These are for the tests in package kv_test, which can import diskkv.
 var (
-	AppendTick = appendTick
-	MakeBlock  = block
-	MakeBatch  = batch
-	ApplyBatch = apply
-	Freeze     = freeze
+	AppendTick   = appendTick
+	AppendExpire = appendExpire
+	MakeBlock    = block
+	MakeBatch    = batch
+	ApplyBatch   = apply
+	Freeze       = freeze
 )
 
 const TickMax = tickMax

@@ -44,6 +44,8 @@ type feed struct {
 
 	read time.Time
 	news chan struct{} // closed by the next change; nil if no watch waits for it
+
+	checkAt uint64 // when expireAwaited must look at the key that equals prefix, on the store's clock
 }
 
 // A mark is the offset of a slot's first row.
@@ -100,7 +102,11 @@ func (fs *feeds) add(it *item) {
 		fs.linked = true
 	}
 	for f := fs.longest(it.key, fs.search(it.key)); f != nil && !holdsReceipts(it.key); f = f.parent {
-		if f.wake(); it.slot <= f.from { // the slot's first changes were dropped
+		if len(f.prefix) == len(it.key) {
+			f.checkAt = 0
+		}
+		f.wake()
+		if it.slot <= f.from { // the slot's first changes were dropped
 			continue
 		}
 		if n := len(f.marks); n == 0 || f.marks[n-1].slot != it.slot {

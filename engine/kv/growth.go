@@ -117,3 +117,14 @@ func (b bounded) ReceiptMemory() uint64 {
 func (b bounded) SaveMemory(tight bool) bool {
 	return b.x.inMemory != nil && b.x.inMemory.save(tight, &b.x.head)
 }
+
+func (b bounded) UseProposer(propose func(cmd []byte)) { b.x.propose = propose }
+
+func (b bounded) Unsorted() int {
+	if m := b.x.inMemory; m != nil {
+		return m.records.len() - m.sorted[0].end
+	}
+	return 0
+}
+
+func (b bounded) Sort(keys int) { b.x.store.sort(false, keys) }

@@ -15,6 +15,8 @@ type lockWaits map[string]*lockWait
 type lockWait struct {
 	first locks.ID // of the queue; that waiter may be using another replica
 	news  map[locks.ID]chan struct{}
+
+	checkAt uint64 // when expireAwaited must look at the lock, on the store's clock
 }
 
 func (ws lockWaits) wake(name []byte, id locks.ID) {
@@ -27,9 +29,14 @@ func (ws lockWaits) wake(name []byte, id locks.ID) {
 	}
 }
 
-// freed wakes the first waiter for a key that has no value.
-func (ws lockWaits) freed(key []byte) {
-	if w := ws[string(key)]; w != nil {
+// written notes a change to a lock or its queue, and wakes the first waiter unless the lock is taken.
+func (ws lockWaits) written(key []byte, taken bool) {
+	w := ws[string(key)]
+	if w == nil {
+		return
+	}
+	w.checkAt = 0
+	if !taken {
 		ws.wake(key, w.first)
 	}
 }
@@ -51,9 +58,7 @@ func (q *lockQueue) changed(id locks.ID) {
 	if w := waits[string(root.text)]; w != nil {
 		w.first = root.next
 		waits.wake(root.text, id)
-		if !q.taken(root.text) {
-			waits.freed(root.text)
-		}
+		waits.written(root.text, q.taken(root.text))
 	}
 }
 

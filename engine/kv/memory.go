@@ -18,8 +18,8 @@ type memory struct {
 	graves  []uint64 // a bit for each position that holds a deleted key
 	expiry  order    // the records that have a deadline
 
-	// A store that is never asked for the key order should not pay for it, so writes maintain it only for the positions
-	// that sort has reached.
+	// New keys should not wait for the key order, so writes maintain it only for the positions that sort has reached. The
+	// engine calls sort while the node is quiet.
 	sorted [2]struct { // without and with the deleted keys
 		order
 		end int
@@ -28,9 +28,10 @@ type memory struct {
 	found     *entry // the entry of the last lookup, a guess for the next one, or nil
 	foundHash uint32 // the hash of the key that the last lookup did not find
 
-	used, garbage int64   // approximate bytes of the records that remain, and of those that were purged
-	successor     *memory // the copy that reclaim is making, or nil
-	copied        int     // the positions below this are in successor
+	used, garbage int64    // approximate bytes of the records that remain, and of those that were purged
+	successor     *memory  // the copy that reclaim is making, or nil
+	copied        int      // the positions below this are in successor
+	moved         []uint32 // the position in successor for each of those
 
 	receiptBytes int64 // the length of all lists of receipts, which head.bytes leaves out
 	repacker     repacker
@@ -145,6 +146,7 @@ func (m *memory) purge(old record) {
 	if mayCopy && m.successor == nil && m.garbage > max(m.used/4, garbageMin) {
 		m.successor = newMemory()
 		m.successor.index.seed = m.index.seed // the pipeline holds hashes
+		m.moved = make([]uint32, 0, m.records.len()+1)
 	}
 	if m.successor != nil {
 		m.reclaim()
@@ -174,20 +176,18 @@ const (
 func (m *memory) reclaim() {
 	next, end := m.successor, min(m.copied+reclaimStep, m.records.len())
 	for pos, row := range m.numbers.from(m.copied, end) {
+		m.moved = append(m.moved, uint32(next.records.len()))
 		if m.records.purged(pos) {
 			continue
 		}
 		it := m.records.at(pos).item()
 		it.row = row
 		next.set(next.lookup(it.key), &it)
-		for i := range m.sorted {
-			if pos < m.sorted[i].end {
-				next.sort(i == 1, 1)
-			}
-		}
 	}
 	if m.copied = end; end == m.records.len() {
 		next.index.grown = m.index.grown + 1 // the pipeline's guesses point into the old index
+		m.renumberSorted(append(m.moved, uint32(next.records.len())))
+		next.sorted = m.sorted
 		*m = *next
 	}
 }
@@ -287,3 +287,9 @@ func (n rowNumbers) from(first, end int) iter.Seq2[int, uint64] {
 
 // peek implements store.
 func (m *memory) peek(key []byte) record { return m.lookup(key) }
+
+// lookupDeleted implements store.
+func (m *memory) lookupDeleted(key []byte) record { return m.lookup(key) }
+
+// remember implements store.
+func (m *memory) remember(record) {}

@@ -108,22 +108,18 @@ func (m *memory) renumber() {
 		return true
 	})
 	m.expiry.renumber(moved)
-	for i := range m.sorted {
-		m.sorted[i].renumber(moved)
-		m.sorted[i].end = int(moved[m.sorted[i].end])
-	}
+	m.renumberSorted(moved)
 	m.records.rows = rows
 	m.numbers = numbers
 	m.graves = graves
 }
 
-// renumber replaces each position with its element of moved.
-func (o *order) renumber(moved []uint32) {
-	var next order
-	for pos := range o.positions(func(uint32) bool { return false }) {
-		next.set(int(moved[pos]), true, func(uint32) bool { return true })
+// renumberSorted carries the key order over to new positions. moved has one for each old position, and one for the end.
+func (m *memory) renumberSorted(moved []uint32) {
+	for i := range m.sorted {
+		m.sorted[i].renumber(moved)
+		m.sorted[i].end = int(moved[m.sorted[i].end])
 	}
-	*o = next
 }
 
 // retireChunks ends the allocation from the present chunks.

@@ -16,9 +16,13 @@ const orderLeafMax = 512
 
 // seek returns the place of the first position that does not come before. There must be at least one leaf.
 func (o *order) seek(before func(pos uint32) bool) (leaf, at int) {
-	leaf = sort.Search(len(o.leaves)-1, func(i int) bool { return !before(o.leaves[i][len(o.leaves[i])-1]) })
+	leaf = o.seekLeaf(before)
 	list := o.leaves[leaf]
 	return leaf, sort.Search(len(list), func(j int) bool { return !before(list[j]) })
+}
+
+func (o *order) seekLeaf(before func(pos uint32) bool) int {
+	return sort.Search(len(o.leaves)-1, func(i int) bool { return !before(o.leaves[i][len(o.leaves[i])-1]) })
 }
 
 // set inserts pos if listed is true, and otherwise removes it.
@@ -27,10 +31,13 @@ func (o *order) set(pos int, listed bool, before func(uint32) bool) {
 		o.leaves = append(o.leaves, []uint32{uint32(pos)})
 		return
 	}
-	i, j := o.seek(before)
+	var i, j int
 	if listed {
+		i, j = o.seek(before)
 		o.leaves[i] = slices.Insert(o.leaves[i], j, uint32(pos))
 	} else {
+		i = o.seekLeaf(before)
+		j = slices.Index(o.leaves[i], uint32(pos)) // a binary search would miss the cache at each record
 		o.leaves[i] = slices.Delete(o.leaves[i], j, j+1)
 	}
 	switch leaf := o.leaves[i]; len(leaf) {
@@ -63,4 +70,20 @@ func (o *order) positions(before func(uint32) bool) iter.Seq[uint32] {
 			}
 		}
 	}
+}
+
+// renumber replaces each position with its element of moved, and joins the leaves that deletions have thinned out.
+func (o *order) renumber(moved []uint32) {
+	var leaves [][]uint32
+	for _, leaf := range o.leaves {
+		for i, pos := range leaf {
+			leaf[i] = moved[pos]
+		}
+		if last := len(leaves) - 1; last >= 0 && len(leaves[last])+len(leaf) < orderLeafMax {
+			leaves[last] = append(leaves[last], leaf...)
+		} else {
+			leaves = append(leaves, leaf)
+		}
+	}
+	o.leaves = leaves
 }

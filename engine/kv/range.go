@@ -64,6 +64,7 @@ func DecodeRangePage(p []byte) (RangePage, error) {
 type keyRange struct {
 	prefix, from  []byte
 	limit, budget uint64 // a budget of 0 is none
+	overdraw      bool   // the first row may exceed the budget
 	deleted       bool   // include the deleted keys
 	watch         bool   // leave out the keys that were last written up to the slot after, and those that await deletion
 	after         wire.Slot
@@ -115,7 +116,12 @@ func (h *head) appendRows(dst []byte, q keyRange, records iter.Seq[record]) []by
 			break
 		}
 		size, wanted := uint64(r.keyLen()+r.valueLen()), released || !h.expired(r) && r.slot() > q.after
-		if q.limit == 0 || len(dst)-start >= rangeBytesMax || read >= scanReadMax || wanted && size > budget {
+		if wanted && q.overdraw {
+			budget = max(budget, size)
+			q.overdraw = false
+		}
+		full := q.limit == 0 || len(dst)-start >= rangeBytesMax || read >= scanReadMax
+		if full || wanted && size > budget {
 			more, next = 1, bytes.Clone(r.key())
 			break
 		}

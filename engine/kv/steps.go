@@ -2,13 +2,18 @@ package kv
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"iter"
+	"slices"
+
+	"github.com/paxbench/paxbench/engine/internal/cleanup"
 )
 
 // Prefix deletion, compaction and expiry may concern any number of keys, so each command does only one step. The steps
 // in one call of Apply share workMax units of work. A key costs one, and one more for each workBytes of its record.
+// From level 6 on, the proposer can ask for a smaller step; see package cleanup.
 const (
 	workMax   = 4096
 	workBytes = 2048
@@ -43,24 +48,40 @@ func appendStep(dst []byte, number uint64, more bool) []byte {
 	return append(appendResult(dst, StatusOK, number), byte(btoi(more)))
 }
 
+// runSized executes a step that has a header.
+func (x *executor) runSized(dst []byte, c *Command) []byte {
+	start := len(dst)
+	x.header = c.step
+	x.handled = 0
+	dst = x.run(dst, c)
+	x.header = cleanup.Header{}
+	if Status(dst[start]) != StatusOK {
+		return dst
+	}
+	return cleanup.Trailer{Keys: x.handled, Created: uint32(x.nextRow)}.Append(dst)
+}
+
 // step calls fn for the first keys that seq yields, until within returns false or the work is used up. It returns their
 // number, and the next key, which is nil only if there is none.
 func (x *executor) step(seq iter.Seq[record], within func(record) bool, fn func(key []byte)) (n uint64, next []byte) {
 	var keys []byte
+	size := uint64(cmp.Or(x.header.Keys, workMax))
 	for r := range seq {
 		if !within(r) {
 			break
 		}
-		if x.work <= 0 {
+		if x.work <= 0 || n == size {
 			next = append([]byte{}, r.key()...)
 			break
 		}
+		x.store.remember(r)
 		keys = append(binary.AppendUvarint(keys, uint64(r.keyLen())), r.key()...)
 		n, x.work = n+1, x.work-1-(r.keyLen()+r.valueLen())/workBytes
 	}
 	for key, rest, ok := cutBytes(keys); ok && x.err == nil; key, rest, ok = cutBytes(rest) {
 		fn(key)
 	}
+	x.handled = int(n)
 	return n, next
 }
 
@@ -68,9 +89,7 @@ func (x *executor) deletePrefix(dst, prefix, from []byte) []byte {
 	if x.left <= KeyBytesMax {
 		return appendResult(dst, StatusTooLarge, 0)
 	}
-	if bytes.Compare(from, prefix) < 0 {
-		from = prefix
-	}
+	from = slices.MaxFunc([][]byte{from, prefix, x.header.From}, bytes.Compare)
 	// The in-memory store sorts its keys on demand. How far it has got differs between replicas and must not affect the
 	// result, so they all take as many steps as the slowest could need.
 	if x.unsorted > 0 && x.work > 0 {
@@ -102,7 +121,7 @@ func (x *executor) compact(dst []byte) []byte {
 
 // compactKey purges a deleted key. The floor keeps its version from being used again.
 func (x *executor) compactKey(key []byte) {
-	if r := x.store.lookup(key); r != nil {
+	if r := x.store.lookupDeleted(key); r != nil {
 		x.floor = max(x.floor, r.version())
 		x.floorSlot = max(x.floorSlot, uint64(r.slot()))
 		x.purgeRecord(r)

@@ -18,6 +18,8 @@ type store interface {
 	lookup(key []byte) record
 	// peek is a cheaper lookup. The value of its result has the right length, but undefined bytes.
 	peek(key []byte) record
+	// lookupDeleted is a cheaper lookup for a key that is known to be deleted.
+	lookupDeleted(key []byte) record
 	// write stores a copy of it. old is the result of the previous call, a lookup or peek of the same key. If that is
 	// nil, the key gets the row it.row, which is higher than all others. Otherwise it keeps its row.
 	write(old record, it *item)
@@ -35,6 +37,9 @@ type store interface {
 	deleted() iter.Seq[record]
 	// expiring yields the records that have a deadline, ordered by deadline and then by key, as peek returns them.
 	expiring() iter.Seq[record]
+	// remember makes a lookup of r cheap for the rest of the batch. Unlike the other methods, it is called while the store
+	// yields r.
+	remember(r record)
 }
 
 // head is the replicated state apart from the records.

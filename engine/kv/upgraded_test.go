@@ -332,3 +332,26 @@ func TestLevel2IsUnchanged(t *testing.T) {
 		t.Errorf("the list was written %d times", list.Version)
 	}
 }
+
+// The copy that frees purged keys must keep the key order, or the next listing would wait for it again.
+func TestCompactionKeepsTheOrder(t *testing.T) {
+	const n, sorted, deleted = 20_000, 15_000, 9000
+	m := New()
+	runEach(t, m, 0, n, putOf)
+	m.sort(false, sorted)
+	runEach(t, m, 0, deleted, deleteOf)
+	compactAll(t, m)
+	if unsorted := m.records.len() - m.sorted[0].end; m.records.len() == n || unsorted != n-sorted {
+		t.Errorf("%d of %d positions are unsorted", unsorted, m.records.len())
+	}
+	next := deleted
+	for r := range m.keys(nil, false) {
+		if !bytes.Equal(r.key(), key(next)) {
+			t.Fatalf("%s is listed in place of %s", r.key(), key(next))
+		}
+		next++
+	}
+	if next != n {
+		t.Errorf("the listing ends at key %d", next)
+	}
+}

@@ -37,7 +37,8 @@ func (x *executor) queryChanges(dst, req []byte) ([]byte, error) {
 		rows, end := ScanPage{d: decode(f.rows[start:])}, start
 		for row, ok := rows.Next(); ok; row, ok = rows.Next() {
 			next := len(f.rows) - len(rows.d.Rest)
-			if uint64(next-start) > min(cmp.Or(q.Budget, rangeBytesMax), rangeBytesMax) && (q.Budget != 0 || end > start) {
+			exempt := end == start && (q.Budget == 0 || q.Overdraw)
+			if !exempt && uint64(next-start) > min(cmp.Or(q.Budget, rangeBytesMax), rangeBytesMax) {
 				_, first := f.after(row.Slot - 1)
 				if first > start { // end with a slot if possible, because a watch has a position only there
 					end = first
@@ -53,7 +54,8 @@ func (x *executor) queryChanges(dst, req []byte) ([]byte, error) {
 		a.Changes = f.rows[start:end]
 	}
 	if dst = a.Append(dst); q.Listing && a.Status == changes.Current {
-		r := keyRange{prefix: q.Prefix, from: append(q.Prefix, q.Cursor...), limit: rangeRowsMax, budget: q.Budget}
+		r := keyRange{prefix: q.Prefix, from: append(q.Prefix, q.Cursor...), limit: rangeRowsMax, budget: q.Budget,
+			overdraw: q.Overdraw}
 		if q.Since != changes.Nowhere {
 			r.deleted, r.watch, r.after = true, true, q.Since
 		}

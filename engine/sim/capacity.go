@@ -59,9 +59,13 @@ func (m *modelKeys) mayBeLock(c kv.Command) bool {
 
 // listReceipt adds the receipt of cmd to its list, unless cmd was refused.
 func (m *modelKeys) listReceipt(key, cmd string) {
-	if !overQuota(m.receipts[cmd]) {
-		m.lists[key] = append(m.lists[key], cmd)
+	if overQuota(m.receipts[cmd]) {
+		return
 	}
+	if _, ok := m.rowOf[key]; !ok { // a list keeps its record when it is purged
+		m.create(key)
+	}
+	m.lists[key] = append(m.lists[key], cmd)
 }
 
 func partOf(listKey string) int { return int(listKey[2]) * upkeep.ReceiptParts / 256 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/cleanup"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -154,6 +155,14 @@ func (c *client) write() {
 	c.begin(op)
 }
 
+// mostlySized gives two steps in three a header. The others stand for the clients of older releases.
+func mostlySized(seq wire.Seq, keys int, step []byte) []byte {
+	if seq%3 == 0 {
+		return step
+	}
+	return cleanup.Header{Keys: keys}.Wrap(step)
+}
+
 func (c *client) command(seq wire.Seq) []byte {
 	key := []byte(c.key())
 	value := fmt.Appendf(nil, "%d/%d/", c.id, seq)
@@ -169,9 +178,9 @@ func (c *client) command(seq wire.Seq) []byte {
 		if c.w.runsShort() && seq%4 == 0 {
 			return c.o.model.nextPurge()
 		}
-		return kv.AppendCompact(nil)
+		return mostlySized(seq, 1, kv.AppendCompact(nil))
 	case 11:
-		return kv.AppendDeletePrefix(nil, key, nil)
+		return mostlySized(seq, cleanup.KeysMax, kv.AppendDeletePrefix(nil, key, nil))
 	case 12, 13:
 		return kv.AppendDeleteIf(nil, key, c.o.model.at(string(key), c.o.model.slot).version)
 	case 14, 15, 16:

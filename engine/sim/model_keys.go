@@ -1,24 +1,30 @@
 package sim
 
 import (
+	"cmp"
 	"encoding/binary"
+	"maps"
+	"slices"
 	"sort"
 	"strings"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/cleanup"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv"
 	levelOf "github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// modelKeys is the reference model's key-value store. It has so few keys that every step of a compaction, a prefix
-// deletion or an expiry is the last.
+// modelKeys is the reference model's key-value store. It has so few keys that every step of a prefix deletion or an
+// expiry is the last, and so is a compaction's unless its header limits it.
 type modelKeys struct {
 	keys     map[string][]version
 	floors   []version           // the states of a key that has no record
 	receipts map[string][]byte   // the results of commands that have an idempotency key
 	lists    map[string][]string // those commands, by the key under which the store keeps their receipts
+	rowOf    map[string]int      // the value of created when each key, or list of receipts, last got a record
+	created  int                 // records
 	now      uint64              // the store's clock
 	slack    uint64              // what its next step may take beyond modelTTLMargin
 	ceiling  uint64              // the size from which on the store refuses to grow, or 0
@@ -69,8 +75,10 @@ func (m *modelKeys) command(w *world, s wire.Slot, cmd []byte) []byte {
 		v.present, v.value = true, value
 		v = m.write(key, s, v)
 	}
+	_, _, sized := cleanup.CutHeader(cmd[1:])
 	switch {
-	case c.Op > kv.OpMulti && m.level == 0, c.Op == upkeep.OpCeiling && m.level < levelOf.Shortage:
+	case sized && m.level < levelOf.SizedSteps,
+		c.Op > kv.OpMulti && m.level == 0, c.Op == upkeep.OpCeiling && m.level < levelOf.Shortage:
 		status, v.version = kv.StatusMalformed, 0
 	case c.Op == upkeep.OpPurgeReceipts:
 		return m.purgeReceipts(w, cmd)
@@ -116,6 +124,10 @@ func (m *modelKeys) command(w *world, s wire.Slot, cmd []byte) []byte {
 // step executes a prefix deletion, a compaction or a tick of the store's clock.
 func (m *modelKeys) step(w *world, s wire.Slot, cmd []byte, c kv.Command) []byte {
 	n, floor, tail := uint64(0), latest(m.floors, s), []byte{0}
+	header, rest, sized := cleanup.CutHeader(cmd[1:])
+	if sized {
+		cmd = slices.Concat(cmd[:1], rest)
+	}
 	if c.Op > kv.OpQuota {
 		from, size := binary.Uvarint(cmd[2:])
 		step, more := binary.Uvarint(cmd[2+size:])
@@ -134,8 +146,9 @@ func (m *modelKeys) step(w *world, s wire.Slot, cmd []byte, c kv.Command) []byte
 		m.keys[key] = append(m.keys[key], version{from: s, purged: true})
 		w.counts["keys purged"]++
 	}
-	for key, history := range m.keys {
-		switch v := latest(history, s); {
+	byRow := func(a, b string) int { return cmp.Compare(m.rowOf[a], m.rowOf[b]) }
+	for _, key := range slices.SortedFunc(maps.Keys(m.keys), byRow) {
+		switch v := latest(m.keys[key], s); {
 		case c.Op == kv.OpDeletePrefix && v.present && strings.HasPrefix(key, string(c.Key)):
 			m.write(key, s, version{})
 			if m.strict {
@@ -143,6 +156,11 @@ func (m *modelKeys) step(w *world, s wire.Slot, cmd []byte, c kv.Command) []byte
 			}
 			n++
 		case c.Op == kv.OpCompact && !v.present && !v.purged:
+			if sized && n == uint64(header.Keys) {
+				tail[0] = 1
+				w.counts["keys left for the next step"]++
+				continue
+			}
 			purge(key)
 			n++
 		case v.deadline != 0 && v.deadline <= m.now:
@@ -151,8 +169,10 @@ func (m *modelKeys) step(w *world, s wire.Slot, cmd []byte, c kv.Command) []byte
 			}
 			m.write(key, s, version{})
 			w.counts["keys expired"]++
+			n++
 		}
 	}
+	trailer := cleanup.Trailer{Keys: int(n), Created: uint32(m.created)}
 	if c.Op == kv.OpCompact || c.Op == kv.OpDeletePrefix {
 		m.floors = append(m.floors, floor)
 	} else if c.Op > kv.OpQuota {
@@ -160,11 +180,26 @@ func (m *modelKeys) step(w *world, s wire.Slot, cmd []byte, c kv.Command) []byte
 			tail = binary.AppendUvarint(tail, m.stepMax())
 		}
 	}
+	if sized {
+		tail = trailer.Append(tail)
+	}
 	return append(binary.AppendUvarint([]byte{byte(kv.StatusOK)}, n), tail...)
+}
+
+// create notes that key gets a record.
+func (m *modelKeys) create(key string) {
+	if m.rowOf == nil {
+		m.rowOf = map[string]int{}
+	}
+	m.created++
+	m.rowOf[key] = m.created
 }
 
 // write gives key its next version, and returns that.
 func (m *modelKeys) write(key string, s wire.Slot, v version) version {
+	if latest(m.keys[key], s).version == 0 {
+		m.create(key)
+	}
 	v.version, v.slot, v.from = m.at(key, s).version+1, s, s
 	m.keys[key] = append(m.keys[key], v)
 	return v

@@ -1,6 +1,8 @@
 package apply
 
 import (
+	"time"
+
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
@@ -16,6 +18,7 @@ type Sizes struct {
 	ceiling       aligned.Uint64    // see Ceiling
 	receiptLists  aligned.Uint64    // see ReceiptLists
 	receiptMemory aligned.Uint64    // see ReceiptMemory
+	unsorted      aligned.Int64     // see Unsorted
 }
 
 // Bounded reports whether the state machine is an upkeep.Bounded.
@@ -37,6 +40,19 @@ func (z *Sizes) SaveMemory(tight bool, done func(worked bool)) {
 	})
 }
 
+// Unsorted returns [upkeep.Growth.Unsorted], or 0 for any other state machine.
+func (z *Sizes) Unsorted() int { return int(z.unsorted.Load()) }
+
+// Sort asks the applier to call [upkeep.Growth.Sort], and passes the time that it took to done, unless the applier stops.
+func (z *Sizes) Sort(keys int, done func(time.Duration)) {
+	z.a.put(item{kind: itemCall, call: func() {
+		began := z.a.host.Now()
+		z.growth().Sort(keys)
+		z.publish()
+		done(time.Duration(z.a.host.Now() - began))
+	}})
+}
+
 func (z *Sizes) growth() upkeep.Growth { return z.bounded.Growth() }
 
 // StateSize returns the size of the state at the applied slot. It is zero unless the state machine is an api.Sizer.
@@ -50,6 +66,7 @@ func (z *Sizes) publish() {
 		z.ceiling.Store(z.growth().Ceiling())
 		z.receiptLists.Store(z.growth().ReceiptLists())
 		z.receiptMemory.Store(z.growth().ReceiptMemory())
+		z.unsorted.Store(int64(z.growth().Unsorted()))
 	}
 	if z.sizer != nil {
 		s := z.sizer.StateSize()

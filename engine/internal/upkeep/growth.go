@@ -32,6 +32,15 @@ type Growth interface {
 	// SaveMemory sets whether the process lacks the memory for a copy of the state. If so, the store takes a short step to
 	// free what deletions have left, and reports whether it has. The replicated state does not change.
 	SaveMemory(tight bool) (worked bool)
+
+	// Unsorted returns the most keys that the store would have to sort before it could list any.
+	Unsorted() int
+
+	// Sort sorts up to that many of them. The replicated state does not change.
+	Sort(keys int)
+
+	// UseProposer lets any replica of the store send commands. propose must not block, and may lose a command.
+	UseProposer(propose func(cmd []byte))
 }
 
 // Strict is a bit in a ceiling. The store then also refuses to overwrite a long value unless that halves it, because on disk

@@ -48,6 +48,8 @@ type Client struct {
 	nodes nodes
 	open  context.Context // ends with Close
 	close context.CancelFunc
+
+	watchPages
 }
 
 func newClient(n nodes) *Client {
@@ -140,14 +142,18 @@ func (c *Client) DeletePrefix(ctx context.Context, prefix string) (deleted uint6
 	if _, err := c.groupOf(prefix); err != nil {
 		return 0, err
 	}
+	pacer := newPacer()
 	for _, g := range c.groups {
 		for n, step := 0, (kv.Step{More: true}); step.More && err == nil; n++ {
 			id := c.id
-			if id != nil && n > 0 { // a receipt does not hold the next key, so each step starts at the prefix
-				id, step.Next = new(fmt.Sprintf("%s\x00%d", *id, n)), nil
+			steps := paced{group: g, pacer: pacer}
+			if id != nil && n > 0 { // a receipt does not hold the next key, so only the header may name it
+				id = new(fmt.Sprintf("%s\x00%d", *id, n))
+				steps.from = step.Next
+				step.Next = nil
 			}
 			var r kv.Result
-			if r, err = doWrite(ctx, g, id, kv.AppendDeletePrefix(nil, []byte(prefix), step.Next)); err == nil {
+			if r, err = doWrite(ctx, steps, id, kv.AppendDeletePrefix(nil, []byte(prefix), step.Next)); err == nil {
 				err = statusError(r.Status)
 			}
 			if err == nil {

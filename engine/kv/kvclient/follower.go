@@ -35,7 +35,10 @@ type follower struct {
 	// its budget.
 	budget uint64
 	turn   chan struct{}
-	large  bool // the next row exceeds the budget
+	large  bool // the next query needs the turn, because its row exceeds the budget or memory is short
+
+	memory  *watchMemory
+	charged int // bytes, for the next batch
 
 	ahead   map[string]uint64 // the versions that were read from a slot that Position.Slot does not cover yet
 	started bool              // a node has answered
@@ -50,25 +53,30 @@ type batch struct {
 	rows    []kv.Row
 	slot    wire.Slot // every change up to this slot has been read; Nowhere during a listing or inside a slot
 	hasTurn bool      // the receiver must release the turn
+	charged int       // the receiver must give these bytes back
 }
 
 // run sends batches until it fails.
 func (f *follower) run(ctx context.Context) error {
 	var failing time.Time
+	hasTurn := false
 	for failures := 0; ; {
-		if f.Budget = f.budget; f.large {
+		if f.large && !hasTurn {
 			select {
 			case f.turn <- struct{}{}:
-				f.Budget = 0
+				hasTurn = true
 			case <-ctx.Done():
 				return nil
 			}
 		}
+		f.setBudget()
 		began := time.Now()
 		a, uuid, err := f.ask(ctx)
 		if err != nil {
-			if f.Budget == 0 {
+			if hasTurn {
 				<-f.turn
+				hasTurn = false
+				f.memory.add(-f.settle(nil)) // the next holder of the turn may wait for it
 			}
 			if failures++; failures == 1 {
 				failing = began
@@ -91,19 +99,41 @@ func (f *follower) run(ctx context.Context) error {
 			return errRestored
 		}
 		f.uuid, f.started, failures = uuid, true, 0
+		if size := len(a.Changes) + len(a.Page); !f.admit(size) {
+			a = changes.Answer{} // a follower that waits holds no answer
+			f.makeRoom(ctx, size)
+			continue
+		}
 		rows, err := f.advance(&a)
 		if err != nil {
 			return err
 		}
-		b := batch{f.group, uuid, rows, f.Slot, f.Budget == 0}
+		f.large = f.large || !f.drained && f.memory.short()
+		b := batch{f.group, uuid, rows, f.Slot, hasTurn, f.settle(rows)}
 		if f.Listing || f.Skip > 0 {
 			b.slot = changes.Nowhere
 		}
 		select {
 		case f.batches <- b:
+			hasTurn = false
 		case <-ctx.Done():
 			return nil
 		}
+	}
+}
+
+// setBudget sets the size of the next answer.
+func (f *follower) setBudget() {
+	f.Overdraw = f.large && f.memory.pages != nil
+	switch {
+	case !f.large:
+		f.Budget = f.budget
+	case !f.Overdraw:
+		f.Budget = 0
+	case f.charged > 0 || f.memory.short():
+		f.Budget = smallPageBytes
+	default:
+		f.Budget = watchPageBytes
 	}
 }
 

@@ -64,6 +64,9 @@ type clockReading struct{ leader, at int64 }
 // clusterTime returns the time by a node's clock. A receipt with the time of a client's wrong clock would evict other
 // callers' receipts early.
 func clusterTime(ctx context.Context, g group) (time.Time, error) {
+	if p, ok := g.(paced); ok {
+		g = p.group
+	}
 	r, ok := g.(*remote)
 	if !ok {
 		return time.Now(), nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/cleanup"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/base/hidden"
@@ -16,6 +17,7 @@ import (
 // it has purged, also after an error. Keys that are created afterwards start above every purged version, so a version no
 // longer counts a key's writes. It returns engine.ErrNotUpgraded until every member runs a current build.
 func (c *Client) Compact(ctx context.Context) (purged uint64, err error) {
+	pacer := newPacer()
 	for _, g := range c.groups {
 		p, err := g.read(ctx, kv.AppendQueryStats(nil))
 		if errors.Is(err, kv.ErrQuery) {
@@ -25,7 +27,7 @@ func (c *Client) Compact(ctx context.Context) (purged uint64, err error) {
 		if err = cmp.Or(err, malformed); err != nil {
 			return purged, err
 		}
-		n, err := compact(ctx, g, s.Deleted)
+		n, err := compact(ctx, g, pacer, s.Deleted)
 		if purged += n; err != nil {
 			return purged, err
 		}
@@ -34,9 +36,10 @@ func (c *Client) Compact(ctx context.Context) (purged uint64, err error) {
 }
 
 // compact stops after the given number of keys, so that it does not chase those that are being deleted meanwhile.
-func compact(ctx context.Context, g group, deleted uint64) (purged uint64, err error) {
+func compact(ctx context.Context, g group, pacer *cleanup.Pacer, deleted uint64) (purged uint64, err error) {
+	pacer.Begin()
 	for {
-		r, err := execute(ctx, g, kv.AppendCompact(nil))
+		r, err := execute(ctx, paced{group: g, pacer: pacer}, kv.AppendCompact(nil))
 		step, _ := kv.DecodeStep(r)
 		if purged += step.Keys; err != nil || !step.More || purged >= deleted {
 			return purged, err
@@ -70,10 +73,11 @@ type keepQuota = hidden.Field[bool]
 func Maintain(ctx context.Context, node *engine.Node, p Policy) {
 	groups := Local(node).groups
 	p.Quota = (p.Quota + uint64(len(groups)) - 1) / uint64(len(groups))
+	pacer := newPacer()
 	for {
 		pause := 100 * time.Millisecond
 		for _, g := range groups {
-			if err := maintain(ctx, leading{g.(local)}, p); errors.Is(err, engine.ErrNotUpgraded) {
+			if err := maintain(ctx, leading{g.(local)}, pacer, p); errors.Is(err, engine.ErrNotUpgraded) {
 				pause = 5 * time.Second // each attempt takes a slot
 				break
 			}
@@ -90,7 +94,7 @@ type leading struct{ local }
 func (l leading) do(ctx context.Context, cmd []byte) ([]byte, error) { return l.g.Propose(ctx, cmd) }
 
 // maintain applies p, which has the group's share of the quota.
-func maintain(ctx context.Context, g leading, p Policy) (err error) {
+func maintain(ctx context.Context, g leading, pacer *cleanup.Pacer, p Policy) (err error) {
 	s := g.g.StateSize()
 	quota := p.Quota
 	if *hidden.Get(&p.keepQuota) {
@@ -101,7 +105,7 @@ func maintain(ctx context.Context, g leading, p Policy) (err error) {
 	}
 	due := s.DeletedKeys > max(s.Keys/4, 1000) || s.DeletedKeys > 0 && quota > 0 && s.Bytes > quota/10*9
 	if err == nil && p.Compact && due {
-		_, err = compact(ctx, g, s.DeletedKeys)
+		_, err = compact(ctx, g, pacer, s.DeletedKeys)
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv/internal/changes"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -106,6 +107,8 @@ func (c *Client) WatchFrom(ctx context.Context, prefix, position string) iter.Se
 			return
 		}
 		ctx, cancel := context.WithCancelCause(ctx)
+		memory := &watchMemory{pages: *hidden.In(c)}
+		defer memory.release()
 		var running sync.WaitGroup
 		defer running.Wait()
 		defer cancel(nil)
@@ -113,7 +116,7 @@ func (c *Client) WatchFrom(ctx context.Context, prefix, position string) iter.Se
 		batches, turn := make(chan batch), make(chan struct{}, 1)
 		for i, slot := range slots {
 			f := &follower{nodes: c.nodes, group: wire.GroupID(i + 1), uuid: uuid, batches: batches, turn: turn,
-				budget: uint64(watchPageBytes/len(slots) + 1)}
+				budget: uint64(watchPageBytes/len(slots) + 1), memory: memory}
 			f.Slot, f.Prefix = slot, []byte(prefix)
 			slots[i] = changes.Nowhere
 			running.Go(func() { cancel(f.run(ctx)) })
@@ -132,6 +135,7 @@ func (c *Client) WatchFrom(ctx context.Context, prefix, position string) iter.Se
 					return
 				}
 			}
+			memory.add(-b.charged)
 			if b.hasTurn {
 				<-turn
 			}

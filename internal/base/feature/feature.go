@@ -3,7 +3,7 @@
 package feature
 
 // Highest is the highest level that this build supports. Builds up to v0.3.0 support level 0.
-const Highest = 5
+const Highest = 6
 
 // Level 1, released in v0.4.0.
 const (
@@ -45,4 +45,9 @@ const (
 	ReceiptExpiry = 5 // kv: receipts go once they are old, without waiting for their list to fill
 	SavedAtClose  = 5 // typed: a node that stops cleanly has recorded every slot that it knew to be chosen
 	PlainLocks    = 5 // kv: a lock that is taken with a conditional write may exceed the ceiling
+)
+
+// Level 6, unreleased.
+const (
+	SizedSteps = 6 // kv: the proposer states the size of a step of cleanup, and may expire one key ahead of the others
 )

@@ -15,12 +15,14 @@ const (
 	smallBodyMax   = 8 << 10 // about what a connection costs anyway, so such a body or answer is not charged
 	goroutineBytes = 4 << 10
 
+	quotaCount = 4
+
 	queueTime = 5 * time.Second // how long a request waits for its share
 )
 
 var errOverloaded = fmt.Errorf("too many requests are in progress: %w", engine.ErrBusy)
 
-// memory is the HTTP API's part of the node's memory budget. Its three quotas share it, and each has a reserve, so that
+// memory is the HTTP API's part of the node's memory budget. Its quotas share it, and each has a reserve, so that
 // clients that upload or download slowly cannot hold up the other kinds of requests.
 type memory struct {
 	mu sync.Mutex
@@ -28,6 +30,7 @@ type memory struct {
 	uploads quota // for bodies above smallBodyMax, from their first byte on
 	work    quota // for writes from the end of their body to the end of their response, and the goroutines of scans
 	answers quota // for answers above smallBodyMax, until the end of the response
+	pages   quota // for what watches have yet to send
 }
 
 func newMemory(part *budget.Part) *memory {
@@ -39,7 +42,9 @@ func newMemory(part *budget.Part) *memory {
 	return m
 }
 
-func (m *memory) quotas() [3]*quota { return [...]*quota{&m.work, &m.answers, &m.uploads} }
+func (m *memory) quotas() [quotaCount]*quota {
+	return [...]*quota{&m.work, &m.answers, &m.uploads, &m.pages}
+}
 
 // admit gives waiting requests their shares, as far as there is room. The caller must hold m.mu.
 func (m *memory) admit() {
@@ -64,9 +69,53 @@ type waiter struct {
 	admitted chan struct{}
 }
 
-func (q *quota) hasRoom() bool {
-	reserve := q.used.Part.Share() / 6
-	return q.used.Used() < reserve || q.used.Room() > 2*reserve
+// reserve returns the quota's part of the reserve of the HTTP API.
+func (q *quota) reserve() int64 { return q.used.Part.Share() / 2 / quotaCount }
+
+// Spare implements budget.Pages.
+func (q *quota) Spare() bool { return q.used.Used() < q.reserve() }
+
+func (q *quota) hasRoom() bool { return q.Spare() || q.used.Room() > (quotaCount-1)*q.reserve() }
+
+// TryTake implements budget.Pages.
+func (q *quota) TryTake(bytes int64) bool {
+	q.memory.mu.Lock()
+	defer q.memory.mu.Unlock()
+	if len(q.waiting) > 0 || !q.hasRoom() {
+		return false
+	}
+	q.used.Add(bytes)
+	return true
+}
+
+// Take implements budget.Pages. It serves the callers in the order of their arrival.
+func (q *quota) Take(ctx context.Context, bytes int64) error {
+	w := waiter{bytes, make(chan struct{})}
+	q.memory.mu.Lock()
+	q.waiting = append(q.waiting, w)
+	q.memory.admit()
+	q.memory.mu.Unlock()
+	select {
+	case <-w.admitted:
+	case <-ctx.Done():
+	}
+	q.memory.mu.Lock()
+	defer q.memory.mu.Unlock()
+	if i := slices.Index(q.waiting, w); i >= 0 {
+		q.waiting = slices.Delete(q.waiting, i, i+1)
+		return errOverloaded
+	}
+	return nil
+}
+
+// Add implements budget.Pages.
+func (q *quota) Add(bytes int64) {
+	q.used.Add(bytes)
+	if bytes < 0 {
+		q.memory.mu.Lock()
+		defer q.memory.mu.Unlock()
+		q.memory.admit()
+	}
 }
 
 // A share is a request's part of a quota.
@@ -83,22 +132,10 @@ func (s *share) take(ctx context.Context, bytes int64) error {
 		return nil
 	}
 	s.keep(0)
-	q := s.budget
-	w := waiter{bytes, make(chan struct{})}
-	q.memory.mu.Lock()
-	q.waiting = append(q.waiting, w)
-	q.memory.admit()
-	q.memory.mu.Unlock()
-	select {
-	case <-w.admitted:
-	case <-ctx.Done():
-	case <-time.After(queueTime):
-	}
-	q.memory.mu.Lock()
-	defer q.memory.mu.Unlock()
-	if i := slices.Index(q.waiting, w); i >= 0 {
-		q.waiting = slices.Delete(q.waiting, i, i+1)
-		return errOverloaded
+	ctx, cancel := context.WithTimeout(ctx, queueTime)
+	defer cancel()
+	if err := s.budget.Take(ctx, bytes); err != nil {
+		return err
 	}
 	s.bytes = bytes
 	return nil
@@ -109,32 +146,24 @@ func (s *share) tryGrow(bytes int64) bool {
 	if bytes <= 0 {
 		return true
 	}
-	q := s.budget
-	q.memory.mu.Lock()
-	defer q.memory.mu.Unlock()
-	if len(q.waiting) > 0 || !q.hasRoom() {
+	if !s.budget.TryTake(bytes) {
 		return false
 	}
-	s.grow(bytes)
+	s.bytes += bytes
 	return true
 }
 
 // grow adds bytes to the share, even if the quota is full.
 func (s *share) grow(bytes int64) {
-	s.budget.used.Add(bytes)
+	s.budget.Add(bytes)
 	s.bytes += bytes
 }
 
 // keep gives back all but the given bytes.
 func (s *share) keep(bytes int64) {
-	if bytes >= s.bytes {
-		return
+	if bytes < s.bytes {
+		s.grow(bytes - s.bytes)
 	}
-	m := s.budget.memory
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	s.grow(bytes - s.bytes)
-	m.admit()
 }
 
 // answerCost returns the charge for an answer of the given size.

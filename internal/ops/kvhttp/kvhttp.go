@@ -19,6 +19,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -88,6 +89,7 @@ func New(node *engine.Node) *Handler {
 	part := hidden.In(node).HTTP
 	h := &Handler{node: node, kv: kvclient.Local(node), replica: kvclient.LocalStale(node), metrics: newMetrics(),
 		memory: newMemory(part), readingMax: part.Share() / 3}
+	*hidden.In(h.kv) = &h.pages
 	h.reading = semaphore.NewWeighted(h.readingMax)
 	for node.Group(wire.GroupID(h.groups+1)) != nil {
 		h.groups++
@@ -242,7 +244,11 @@ func (h *Handler) execute(r *request) ([]byte, error) {
 		}
 		defer h.writing.Add(-size)
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), timeout)
+	withTimeout := context.WithTimeout
+	if r.op.method == http.MethodDelete && r.query.Has("prefix") { // it takes any number of steps
+		withTimeout = await.WithIdleTimeout
+	}
+	ctx, cancel := withTimeout(r.Context(), timeout)
 	defer cancel()
 	if r.op.method == http.MethodGet {
 		return h.read(ctx, r)

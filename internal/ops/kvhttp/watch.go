@@ -61,11 +61,20 @@ func (h *Handler) watch(w http.ResponseWriter, r *request) error {
 		case idle:
 			line = []byte{' '} // a client that expects an entry on every line does not notice it
 		}
-		if idle = e.Position != ""; !started || write(w, line) != nil || idle && out.Flush() != nil {
+		if idle = e.Position != ""; !started || h.writeLine(w, line) != nil || idle && out.Flush() != nil {
 			break
 		}
 	}
 	return nil
+}
+
+// writeLine sends a line of a watch. The line's page was charged after a wait, which bounds the number of long lines.
+func (h *Handler) writeLine(w http.ResponseWriter, line []byte) error {
+	if cost := answerCost(len(line)); cost > 0 {
+		h.pages.Add(cost)
+		defer h.pages.Add(-cost)
+	}
+	return write(w, line)
 }
 
 // Position is the JSON form of a watch's position.

@@ -40,12 +40,21 @@ type Request struct {
 	Budget uint64 // the bytes of keys and values in the answer; 0 for the store's limit, and at least one key
 	Prefix []byte
 
+	// Overdraw lets the first change and the first key exceed Budget. Builds up to v0.8.0 misread it, so it is only for
+	// a node in the same process.
+	Overdraw bool
+
 	// Listing asks for a page of keys, from Prefix followed by Cursor on. It has the keys that were written or deleted
 	// after the slot Since, or all keys with a value if that is Nowhere.
 	Listing bool
 	Since   wire.Slot
 	Cursor  []byte
 }
+
+const (
+	flagListing = 1 << iota
+	flagOverdraw
+)
 
 // FeedPrefix returns the prefix of the feed that r reads.
 func (r *Request) FeedPrefix() []byte { return r.Prefix[:min(len(r.Prefix), FeedPrefixMax)] }
@@ -57,7 +66,10 @@ func (r Request) Encode(query byte) []byte {
 	}
 	p := []byte{query, 0}
 	if r.Listing {
-		p[1] = 1
+		p[1] |= flagListing
+	}
+	if r.Overdraw {
+		p[1] |= flagOverdraw
 	}
 	return append(append(appendNumbers(p, uint64(r.Slot), r.Skip, r.Budget, uint64(r.Since), uint64(len(r.Prefix))),
 		r.Prefix...), r.Cursor...)
@@ -68,7 +80,9 @@ func (r *Request) Decode(p []byte) bool {
 	var n uint64
 	rest, ok := cutNumbers(p[min(2, len(p)):], (*uint64)(&r.Slot), &r.Skip, &r.Budget, (*uint64)(&r.Since), &n)
 	if ok = ok && n <= uint64(len(rest)); ok {
-		r.Listing, r.Prefix, r.Cursor = p[1] != 0, rest[:n:n], rest[n:]
+		r.Listing = p[1]&flagListing != 0
+		r.Overdraw = p[1]&flagOverdraw != 0
+		r.Prefix, r.Cursor = rest[:n:n], rest[n:]
 	}
 	return ok
 }
