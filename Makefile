@@ -45,7 +45,7 @@ export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 
-.PHONY: help build cross portable arm64 newcomer test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses survivors recovery-mutants planted upgrade-test compose-test explore model bench run check results results-own results-grid results-gains results-wire results-cloud results-systems results-conditions results-filled report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test tags clean
+.PHONY: help build cross portable arm64 newcomer test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses survivors recovery-mutants planted upgrade-test compose-test explore model bench run check results results-own results-grid results-gains results-wire results-chores results-cloud results-systems results-conditions results-filled report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test tags clean
 
 # Each group of 'make help' has a title and a pattern for its targets. A target belongs to the first group that matches.
 HELP := Everyday=help|build|run|quick|test|lint|check|clean
@@ -279,7 +279,7 @@ PUBLISHED_PEERS := --cells do:16:1,do:16:256,block:16:16384,read:16:1,read:16:25
 # -j1 keeps the measurements from disturbing each other.
 results: ## record everything that is published, about 140 minutes; needs root and 'make systems'; see results/README.md
 	$(MAKE) -j1 $(WORK)/paxbench $(WORK)/peers.json $(WORK)/systems.json $(CONDITIONS:%=$(WORK)/%) $(WORK)/systems-filled.json \
-	  results-wire peers results-systems results-conditions results-filled results-own PEERFLAGS='$(PUBLISHED_PEERS) $(PEERFLAGS)'
+	  results-wire results-chores peers results-systems results-conditions results-filled results-own PEERFLAGS='$(PUBLISHED_PEERS) $(PEERFLAGS)'
 
 # record measures the experiments whose names start with the pattern $(1).
 record = $(WORK)/paxbench benchmarks $(RESULTS) --record $(WORK) --only '$(1)' --rounds $(ROUNDS) --flags '$(RESULTFLAGS)'
@@ -298,6 +298,14 @@ results-wire: $(WORK)/paxbench ## record the allocations of the wire format, in 
 	{ echo "commit: $$(git rev-parse --short=12 HEAD)"; $(GO) test -run '^$$' -bench Wire -benchtime 100ms ./wire; } \
 	  >$(WORK)/wire.txt
 	@cp $(WORK)/wire.txt $(RESULTS)
+
+results-chores: $(WORK)/chores.txt ## record what routine work costs another client, about 8 minutes (ROUNDS=5)
+	@cp $< $(RESULTS)
+
+$(WORK)/chores.txt: | $(WORK)/paxbench
+	{ echo "commit: $$(git rev-parse --short=12 HEAD)"; TEST_BINARY="$(abspath $(WORK))/paxbench" \
+	  $(GO) test ./bench -run '^$$' -bench Chores//rtt=0s -benchtime 1x -count $(ROUNDS); } >$@.new
+	@mv $@.new $@
 
 results-systems: $(WORK)/systems.json ## record the comparison with etcd, NATS and ZooKeeper on this machine, about 32 minutes; needs root and 'make systems' (ROUNDS=5, SYSTEMFLAGS=more flags)
 	$(call publish,systems.json,$(WITHOUT_LOGS))

@@ -38,6 +38,7 @@ type Published struct {
 	groups  *experiment.GroupsRecord
 	systems []publishedSystems
 	filled  *systems.Record // nil if it has not been recorded
+	chores  *choresRecord   // nil if it has not been recorded
 	wire    *wireRecord     // nil if it has not been recorded
 }
 
@@ -99,6 +100,9 @@ func ReadPublished(dir fs.FS) (*Published, error) {
 		return nil, err
 	}
 	if p.filled, err = readFilled(dir); err != nil {
+		return nil, err
+	}
+	if p.chores, err = readChores(dir); err != nil {
 		return nil, err
 	}
 	if p.wire, err = readWire(dir); err != nil {

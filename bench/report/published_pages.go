@@ -49,6 +49,7 @@ func (p *Published) Pages(where string) Pages {
 	p.writeFilled(&b, where)
 	p.writePeers(&b, where)
 	p.writeTables(&b, where, made.Plots, mainTables...)
+	p.writeChores(&b, where)
 	p.writeWire(&b, where)
 	p.writeRuns(&b, where, made.Plots)
 	p.writeWindow(&b, where, made.Plots)

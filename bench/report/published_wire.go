@@ -1,16 +1,12 @@
 package report
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
 	"io/fs"
 	"strings"
 
 	"github.com/paxbench/paxbench/bench/table"
-	"github.com/paxbench/paxbench/internal/base/bounded"
 	"github.com/paxbench/paxbench/internal/base/plaintext"
-	"golang.org/x/perf/benchfmt"
 )
 
 // This file publishes the allocations of the wire format.
@@ -27,31 +23,18 @@ type wireRecord struct {
 
 // readWire returns nil if the file does not exist.
 func readWire(dir fs.FS) (*wireRecord, error) {
-	text, err := bounded.ReadFS(dir, wireFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("report: %w", err)
-	}
 	incomplete := fmt.Errorf("report: %s lacks counts of allocations; run make results-wire", wireFile)
-	w := &wireRecord{}
-	lines := benchfmt.NewReader(bytes.NewReader(text), wireFile)
-	for lines.Scan() {
-		path, ok := lines.Result().(*benchfmt.Result)
-		if !ok {
-			return nil, incomplete
-		}
+	paths, err := readGoBenchmarks(dir, wireFile, incomplete)
+	if paths == nil {
+		return nil, err
+	}
+	w := &wireRecord{commit: paths[0].GetConfig("commit"), paths: len(paths)}
+	for _, path := range paths {
 		allocs, ok := path.Value("allocs/op")
 		if !ok {
 			return nil, incomplete
 		}
-		w.commit = path.GetConfig("commit")
-		w.paths++
 		w.allocs = max(w.allocs, allocs)
-	}
-	if lines.Err() != nil || w.paths == 0 {
-		return nil, incomplete
 	}
 	return w, nil
 }
