@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
@@ -32,8 +33,9 @@ func (p *proc) refused(err error) {
 	p.disk.mem.Reboot()
 	p.fs = &diskFS{Mem: p.disk.mem, d: p.disk, calm: true}
 	c := p.config(false)
+	stored, _ := identity.ReadDescriptor(p.disk.mem, c.Dir)
 	flags := remedy.Flags{Peers: len(c.Members), Unattended: c.Unattended && !c.Rejoin, Join: c.Join,
-		AcceptTornTail: c.AcceptTornTail, FixedMembers: p.w.k.fixesMembers()}
+		AcceptTornTail: c.AcceptTornTail, FixedMembers: p.w.k.fixesMembers(), NoLevel: stored.Level == 0}
 	r := triage.Remedy(err, flags, func() engine.Situation { return engine.Examine(c) })
 	if log := p.w.o.Log; log != nil {
 		log(fmt.Sprintf("node %d refuses to start in the situation %+v: %v", p.id, r.Case.Situation, err))

@@ -86,6 +86,7 @@ type Flags struct {
 	Join           bool
 	AcceptTornTail bool
 	FixedMembers   bool // the settings rule out membership changes
+	NoLevel        bool // the directory stores no level, so Situation.Level is at best assumed
 }
 
 // RecoversUnattended reports whether a node that has lost data sets it aside by itself, once enough intact peers answer.
@@ -93,7 +94,7 @@ func (c Case) RecoversUnattended() bool {
 	if !c.Unattended || c.AcceptTornTail || c.FixedMembers {
 		return false
 	}
-	return c.Level >= feature.Recovery && c.CanRecover()
+	return !c.NoLevel && c.Level >= feature.Recovery && c.CanRecover()
 }
 
 // Status is what a running node and its peers report. engine.Status documents the first three fields.

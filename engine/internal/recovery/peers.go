@@ -43,6 +43,7 @@ func ReadRecorded(dir string, cluster wire.ClusterID, node wire.NodeID) (r recor
 	}
 	stored, _ := identity.ReadDescriptor(c.DirFS(), dir)
 	r.Groups, _ = strconv.Atoi(stored.Descriptor[identity.Groups])
+	r.Level = stored.Level
 	r.Quorums = stored.Descriptor[identity.Quorums]
 	r.StateMachine = stored.Descriptor[identity.StateMachine]
 	r.Lease, _ = time.ParseDuration(stored.Descriptor[identity.Lease])

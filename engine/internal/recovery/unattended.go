@@ -41,8 +41,7 @@ func (l *Loader) MayRejoinUnattended(seeds []string) bool {
 	}
 	dir := scanDir(l.Settings)
 	c := remedy.Case{Situation: remedy.Situation(dir.situation(l.Settings)),
-		Flags: remedy.Flags{Unattended: true, FixedMembers: !l.Changeable()}}
-	c.Level = stored.Level // the situation only assumes a level if no record is readable
+		Flags: remedy.Flags{Unattended: true, FixedMembers: !l.Changeable(), NoLevel: stored.Level == 0}}
 	if !c.RecoversUnattended() {
 		return false
 	}

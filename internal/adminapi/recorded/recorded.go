@@ -13,6 +13,7 @@ type Settings struct {
 	Quorums      string
 	StateMachine string
 	Lease        time.Duration
+	Level        int
 
 	JustRestored bool // the directory was restored, and its cluster has yet to run with all members
 }
