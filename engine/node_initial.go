@@ -26,7 +26,10 @@ func (c *Config) detectInitialMember() error {
 	logged, hasLog := c.settings().Logged()
 	if !hasLog || !c.settings().Used() {
 		// After a membership change, the log tells the node who the members are, so it can come back as a joining node.
-		v := join.Look(c.joinConfig())
+		v, err := join.Look(c.joinConfig())
+		if err != nil {
+			return err
+		}
 		if v.Slot == 0 && len(v.Members) > 1 && addrbook.Same(v.Members[c.Node], c.Members[c.Node]) {
 			c.forbidBootstrap()
 			c.becomeInitial(v.Members)
@@ -81,7 +84,10 @@ func (c *Config) findAddrs() error {
 	if c.settings().FillAddrs() {
 		return nil
 	}
-	v := join.Look(c.joinConfig())
+	v, err := join.Look(c.joinConfig())
+	if err != nil {
+		return err
+	}
 	if v.Members == nil {
 		return fmt.Errorf("engine: %s does not record the addresses of the initial members %v, and no member answers at "+
 			"JoinVia (--join-via): list them in Members (--peers) for one start", c.Dir, c.nodes())
@@ -120,7 +126,11 @@ func (n *Node) checkOwnCluster(members paxos.Memberships) error {
 	if len(c.JoinVia) == 0 || c.Join || len(members[len(members)-1].Members) > 1 {
 		return nil
 	}
-	if uuid := join.Look(c.joinConfig()).UUID; uuid != "" && uuid != n.ClusterUUID() {
+	v, err := join.Look(c.joinConfig())
+	if err != nil {
+		return err
+	}
+	if uuid := v.UUID; uuid != "" && uuid != n.ClusterUUID() {
 		return fmt.Errorf("engine: %s holds a single-node cluster, but JoinVia (--join-via) leads to another cluster, with "+
 			"UUID %s: to join that one, start on an empty directory; to keep this one, stop the other's nodes", c.Dir, uuid)
 	}

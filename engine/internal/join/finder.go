@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/adminapi/census"
 	"github.com/paxbench/paxbench/internal/adminapi/reconfig"
 	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/base/dns"
@@ -25,21 +26,24 @@ type finder struct {
 	c    Config
 	skip string // an address that find leaves out
 
+	// Only chooseCluster changes these two, and it must run alone.
+	seeds census.Seeds
+	uuid  string // the cluster whose nodes are believed, or "" if none has shown a UUID
+
 	mu    sync.Mutex
 	via   []string // the addresses of Config.Via at the last lookup
 	addrs []string // via and every voter's address so far; one that fails moves to the end
 	conns map[string]*conn
 }
 
-// conn is a connection to the node with the given ID.
+// conn is a connection to a node, and what that node has said about itself.
 type conn struct {
 	*client.Node
-	id   wire.NodeID
-	uuid string
+	welcome census.Answer
 }
 
 func newFinder(c Config) *finder {
-	return &finder{c: c, conns: map[string]*conn{}}
+	return &finder{c: c, seeds: census.Seeds{}, conns: map[string]*conn{}}
 }
 
 // resolve adds the addresses that Config.Via stands for now.
@@ -54,6 +58,31 @@ func (f *finder) resolve(ctx context.Context) {
 			f.addrs = append(f.addrs, addr)
 		}
 	}
+}
+
+// chooseCluster asks at all addresses of Config.Via, because a stale one may lead to another cluster with the same ID. For
+// quick, see census.Seeds.Ask.
+func (f *finder) chooseCluster(ctx context.Context, quick bool) (err error) {
+	f.resolve(ctx)
+	maps.DeleteFunc(f.seeds, func(addr string, _ census.Answer) bool { return !slices.Contains(f.via, addr) })
+	others := slices.DeleteFunc(slices.Clone(f.via), func(addr string) bool { return addr == f.skip })
+	f.seeds.Ask(ctx, others, quick, func(ctx context.Context, addr string) census.Answer {
+		c, err := f.connect(ctx, addr)
+		if err != nil {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			f.askLast(addr)
+			return census.Answer{}
+		}
+		return c.welcome
+	})
+	f.uuid, err = f.seeds.Choose(f.c.Self)
+	return err
+}
+
+// askLast moves an address that has failed to the end. mu must be held.
+func (f *finder) askLast(addr string) {
+	f.addrs = append(slices.DeleteFunc(f.addrs, func(a string) bool { return a == addr }), addr)
 }
 
 // find implements reconfig.Find for group g.
@@ -119,11 +148,14 @@ func (f *finder) next(asked map[string]bool, l *reconfig.Listing) string {
 func (f *finder) list(ctx context.Context, g wire.GroupID, addr string) (l *reconfig.Listing, err error) {
 	c, err := f.connect(ctx, addr)
 	if err == nil {
-		l, err = reconfig.List(ctx, c.id, func(ctx context.Context, op string) ([]byte, error) {
+		err = f.checkCluster(addr, c.welcome.UUID)
+	}
+	if err == nil {
+		l, err = reconfig.List(ctx, c.welcome.Node, func(ctx context.Context, op string) ([]byte, error) {
 			reply, err := c.AdminOf(ctx, g, op)
 			if errors.Is(err, client.ErrForbidden) {
 				return nil, fmt.Errorf("%w: node %d runs a build that lets no node add itself under TLS: run 'paxbench "+
-					"members add'", client.ErrInvalid, c.id)
+					"members add'", client.ErrInvalid, c.welcome.Node)
 			}
 			return reply, err
 		})
@@ -137,13 +169,21 @@ func (f *finder) list(ctx context.Context, g wire.GroupID, addr string) (l *reco
 			}
 		}
 	} else if ctx.Err() == nil {
-		f.addrs = append(slices.DeleteFunc(f.addrs, func(a string) bool { return a == addr }), addr)
+		f.askLast(addr)
 		if c != nil && f.conns[addr] == c {
 			delete(f.conns, addr)
 			c.Close()
 		}
 	}
 	return l, err
+}
+
+// checkCluster returns an error unless the node at addr, which has the given UUID, may belong to the chosen cluster.
+func (f *finder) checkCluster(addr, uuid string) error {
+	if uuid == "" || f.uuid == "" || uuid == f.uuid {
+		return nil
+	}
+	return fmt.Errorf("%s belongs to another cluster, with UUID %s", addr, uuid)
 }
 
 // connect returns the connection to addr, which all groups share.
@@ -166,7 +206,7 @@ func (f *finder) connect(ctx context.Context, addr string) (*conn, error) {
 	if err != nil || f.conns[addr] != nil {
 		node.Close()
 	} else {
-		f.conns[addr] = &conn{node, welcome.Node, welcome.Founding}
+		f.conns[addr] = &conn{node, census.Answer{Node: welcome.Node, UUID: welcome.Founding, Members: welcome.Members}}
 	}
 	return f.conns[addr], err
 }

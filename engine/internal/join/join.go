@@ -79,8 +79,12 @@ func (j *Joiner) isPending(g *duty.Group) bool {
 	return !g.Loop.Members().Newest().Used(j.n.ID) && !g.Loop.Status().Removed
 }
 
-// introduce tells the node who the group's voters are. Only they can tell it that it was a member before.
+// introduce tells the node who the group's voters are. Only they can tell it that it was a member before. It leaves
+// out an address that another cluster has taken over, because the node adopts the UUID of the first voter that it meets.
 func (j *Joiner) introduce(g wire.GroupID, voters []wire.Member) {
+	voters = slices.DeleteFunc(voters, func(m wire.Member) bool {
+		return j.finder.seeds.Foreign(cmp.Or(j.PeerAddrs[m.Node], m.Addr), j.finder.uuid)
+	})
 	j.n.Groups[g-1].Loop.Introduce(voters)
 }
 
@@ -129,8 +133,9 @@ func (j *Joiner) announce(ctx context.Context) {
 	defer f.disconnect()
 	for await.Sleep(ctx, announceEvery) == nil {
 		self := health.Joiner{Node: j.Self.Node, Addr: j.Self.Addr, Reason: j.obstacle.Load().Error()}
-		f.resolve(ctx)
-		f.tell(ctx, self.Op(health.JoiningOp))
+		if f.chooseCluster(ctx, true) == nil {
+			f.tell(ctx, self.Op(health.JoiningOp))
+		}
 	}
 }
 
@@ -165,7 +170,9 @@ func (j *Joiner) pending() (groups []wire.GroupID) {
 // even if that is not pending, so that a node that was removed halfway does not go on to join the other groups.
 func (j *Joiner) attempt(ctx context.Context) error {
 	defer j.finder.disconnect()
-	j.finder.resolve(ctx)
+	if err := j.finder.chooseCluster(ctx, false); err != nil {
+		return err
+	}
 	if err := j.joinGroup(ctx, 1); err != nil {
 		return err
 	}

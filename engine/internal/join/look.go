@@ -2,6 +2,7 @@ package join
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/paxbench/paxbench/internal/adminapi/reconfig"
 )
@@ -15,23 +16,26 @@ type View struct {
 	UUID                   string // "" unless a leader has answered
 }
 
-// Look asks the other nodes at c.Via once, for a node that is not running yet.
-func Look(c Config) (v View) {
+// Look asks the other nodes at c.Via once, for a node that is not running yet. It fails only if they belong to
+// several clusters, and the node cannot tell which is its own.
+func Look(c Config) (v View, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), lookTimeout)
 	defer cancel()
 	f := newFinder(c)
 	defer f.disconnect()
-	f.resolve(ctx)
 	f.skip = c.Self.Addr
+	if err := f.chooseCluster(ctx, true); err != nil {
+		return v, fmt.Errorf("engine: %w", err)
+	}
 	l, err := f.find(ctx, 1)
 	if err != nil {
-		return v
+		return v, nil
 	}
 	v.Configuration = l.Newest()
-	for _, conn := range f.conns {
-		if conn.id == l.Node && l.Leader == l.Node {
-			v.UUID = conn.uuid
+	for addr, conn := range f.conns {
+		if w := conn.welcome; w.Node == l.Node && l.Leader == l.Node && f.checkCluster(addr, w.UUID) == nil {
+			v.UUID = w.UUID
 		}
 	}
-	return v
+	return v, nil
 }

@@ -7,6 +7,8 @@
 //   - A command that only looks describes the Largest cluster.
 //   - A command that acts must be Certain: no other cluster has as many nodes, and a target belongs to this one.
 //   - A client cannot wait for all nodes. It believes a leader unless it is Outvoted by a larger cluster with a majority.
+//
+// A node that joins does not count nodes; see Seeds.
 package census
 
 import (

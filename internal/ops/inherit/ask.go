@@ -12,10 +12,13 @@ import (
 
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/adminapi/census"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/base/dns"
 	"github.com/paxbench/paxbench/internal/base/units"
 	"github.com/paxbench/paxbench/internal/ops/admin"
+	"github.com/paxbench/paxbench/wire"
 )
 
 // reportTimeout limits the wait for a health report. A node waits up to a second for its peers.
@@ -42,6 +45,9 @@ func (s *Start) ask(ctx context.Context, more ...string) (answer, error) {
 			return answer{}, err
 		}
 	}
+	if err := s.keepOwnCluster(ctx, &nodes); err != nil {
+		return answer{}, err
+	}
 	if !s.first && s.recorded == nil {
 		if v := s.settingsOfLeader(ctx, nodes); len(v) == len(names) {
 			return answer{values: v}, nil
@@ -67,6 +73,36 @@ func (s *Start) ask(ctx context.Context, more ...string) (answer, error) {
 			"empty, but %w", err)
 	}
 	return answer{values: values{}, bootstrap: true}, nil
+}
+
+// keepOwnCluster removes the addresses that lead to another cluster than the one that the node will join.
+func (s *Start) keepOwnCluster(ctx context.Context, nodes *admin.Nodes) error {
+	c := &s.given
+	via := dns.Expand(ctx, c.JoinVia)
+	if len(via) < 2 {
+		return nil
+	}
+	seeds := census.Seeds{}
+	seeds.Ask(ctx, via, true, func(ctx context.Context, addr string) census.Answer {
+		ctx, cancel := await.WithIdleTimeout(ctx, reportTimeout)
+		defer cancel()
+		node, err := client.NodeConfig{Addr: addr, Cluster: c.Cluster, TLS: nodes.TLS, AsNode: true}.Dial(ctx)
+		if err != nil {
+			return census.Answer{}
+		}
+		defer node.Close()
+		w, err := node.Welcome(ctx)
+		if err != nil {
+			return census.Answer{}
+		}
+		return census.Answer{UUID: w.Founding, Members: w.Members}
+	})
+	uuid, err := seeds.Choose(wire.Member{Node: c.Node, Addr: c.Peers[c.Node]})
+	foreign := func(addr string) bool { return seeds.Foreign(addr, uuid) }
+	if slices.ContainsFunc(via, foreign) {
+		nodes.Addrs = slices.DeleteFunc(via, foreign)
+	}
+	return err
 }
 
 var errNoMember = errors.New("no member answers; check --join-via")

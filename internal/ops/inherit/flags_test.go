@@ -123,3 +123,31 @@ func TestDurabilityIsReported(t *testing.T) {
 		}
 	}
 }
+
+// TestNothingInheritedFromStaleAddress checks that a node does not take the settings of whichever cluster answers first.
+func TestNothingInheritedFromStaleAddress(t *testing.T) {
+	log := slog.New(slog.DiscardHandler)
+	var via []string
+	for groups := 2; groups <= 3; groups++ {
+		l := testcluster.Listen(t)
+		n, err := engine.Open(engine.Config{Node: 1, Cluster: 7, Dir: t.TempDir(), Bootstrap: true, Groups: groups,
+			Listener: l, Members: map[wire.NodeID]string{1: l.Addr().String()}, Logger: log, SegmentBytes: 1 << 20,
+			NewStateMachine: func(wire.GroupID) engine.StateMachine { return kv.New() }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer n.Close()
+		testcluster.Eventually(t, "it has a UUID", func() bool { return n.ClusterUUID() != "" })
+		via = append(via, l.Addr().String())
+	}
+	flags := storeGiven{}
+	c := nodeconfig.NodeConfig{Node: 2, Cluster: 7, Dir: t.TempDir(), Join: true, JoinVia: via,
+		Peers: map[wire.NodeID]string{2: testcluster.Listen(t).Addr().String()}}
+	s, err := Begin(c, false, flags, log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s.obstacle() == nil || flags["groups"] != "" {
+		t.Errorf("the flags are %v, and the obstacle is %v", flags, s.obstacle())
+	}
+}

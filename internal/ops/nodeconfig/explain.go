@@ -3,9 +3,9 @@ package nodeconfig
 import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/adminapi/recorded"
 	"github.com/paxbench/paxbench/internal/adminapi/triage"
 	"github.com/paxbench/paxbench/internal/remedy"
-	"github.com/paxbench/paxbench/internal/adminapi/recorded"
 )
 
 // Explain adds the remedy to an error from opening the node's data directory.

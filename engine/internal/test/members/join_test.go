@@ -159,6 +159,38 @@ func TestJoinViaMistakes(t *testing.T) {
 	}
 }
 
+// TestJoinViaStaleAddress lists a node of another cluster with the same ID first. An emptied voter must return to its own
+// cluster, and a new node must join neither.
+func TestJoinViaStaleAddress(t *testing.T) {
+	own := rig.NewCluster(t, 1, true, nil)
+	own.Propose("own")
+	first := newcomer(t, 1)
+	first.Bootstrap = true
+	first.Members = map[wire.NodeID]string{1: first.Listener.Addr().String()}
+	other := openForTest(t, first)
+	testcluster.Eventually(t, "the other cluster has a UUID", func() bool { return other.ClusterUUID() != "" })
+
+	cfg := newcomer(t, 2, own.Members[1])
+	n := openForTest(t, cfg)
+	awaitReady(t, n, "<nil>")
+	cfg = closeForRestart(t, n, cfg)
+	cfg.Dir = t.TempDir()
+	cfg.JoinVia = []string{first.Members[1], own.Members[1]}
+	n = openForTest(t, cfg)
+	awaitReady(t, n, "<nil>")
+	if n.ClusterUUID() != own.Nodes[1].ClusterUUID() {
+		t.Error("the emptied voter has joined the other cluster")
+	}
+
+	n, err := engine.Open(newcomer(t, 3, cfg.JoinVia...))
+	if err == nil {
+		n.Close()
+	}
+	if !strings.Contains(fmt.Sprint(err), "leads to different clusters") {
+		t.Errorf("a new node opens with %v", err)
+	}
+}
+
 // TestJoinViaTLS checks that a node's certificate lets it add itself, but make no other request of an administrator.
 func TestJoinViaTLS(t *testing.T) {
 	ca := rig.NewAuthority(t)
