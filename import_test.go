@@ -95,9 +95,10 @@ var bans = []struct {
 // pure maps each deterministic package to the only packages that it may import. If one used a clock, a goroutine, a lock,
 // I/O or randomness, a simulator run could not be replayed. Tests are exempt.
 var pure = map[string][]string{
-	"engine/paxos":            slices.Concat(pureImports, in("internal", "base/doubt", "base/feature", "base/hidden", "remedy")),
+	"engine/paxos":            slices.Concat(pureImports, in("internal", "base/dial", "base/doubt", "base/feature", "base/hidden", "remedy")),
 	"internal/remedy":         slices.Concat(pureImports, []string{"internal/base/doubt", "internal/base/feature"}),
 	"internal/base/hidden":    pureImports,
+	"internal/base/dial":      pureImports,
 	"internal/base/doubt":     pureImports,
 	"engine/internal/session": slices.Concat(pureImports, []string{"bufio", "container/list", "io", "engine/internal/results"}),
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/base/dial"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -94,6 +95,7 @@ func (h groupHost) ServesFollowers(peer wire.NodeID) bool {
 }
 
 func (h groupHost) Link(to wire.NodeID, now int64) flow.State      { return h.g.node.links.State(to, now) }
+func (h groupHost) DialState(to wire.NodeID) dial.State            { return h.g.node.dialState(to) }
 func (h groupHost) RoundTrip(to wire.NodeID) (time.Duration, bool) { return h.g.node.roundTrip(to) }
 
 func (h groupHost) Degraded(peer wire.NodeID) bool           { return h.g.node.speed.Degraded(peer) }

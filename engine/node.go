@@ -285,11 +285,7 @@ func (n *Node) supervise() {
 	<-n.stopping
 	errs := []error{n.noteStoreFailure(n.Err())}
 	abandoned := n.awaitGoroutines()
-	if abandoned != nil {
-		errs = append(errs, abandoned)
-	} else if err := n.closeStores(n.Err() == nil); n.Err() == nil {
-		errs = append(errs, err)
-	}
+	errs = append(errs, abandoned)
 	n.pool.Close()
 	n.syncer.Close()
 	_ = n.wal.Flush() // so that the exact length is noted; a failure makes the log's Close fail too
@@ -299,8 +295,11 @@ func (n *Node) supervise() {
 		errs = append(errs, err)
 	}
 	n.links.Close()
-	if abandoned == nil {
-		errs = append(errs, n.closeTyped(n.Err() == nil)) // only now, because the peers must not wait for this node meanwhile
+	if abandoned == nil { // save the state only now, because the peers must not wait for this node meanwhile
+		if err := n.closeStores(n.Err() == nil); n.Err() == nil {
+			errs = append(errs, err)
+		}
+		errs = append(errs, n.closeTyped(n.Err() == nil))
 	}
 	n.admission.Close()
 	if err := n.wal.Close(); err != nil && n.Err() == nil {

@@ -6,6 +6,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/base/dial"
 	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -138,3 +139,18 @@ func (n *Node) roundTrip(to wire.NodeID) (time.Duration, bool) {
 	}
 	return 0, false
 }
+
+// dialState returns what the transport has observed when it last connected to a peer.
+func (n *Node) dialState(to wire.NodeID) dial.State {
+	if n.tcp != nil {
+		return hidden.In(n.tcp).DialState(to)
+	}
+	if t, ok := n.net.(interface{ DialState(wire.NodeID) dial.State }); ok {
+		return t.DialState(to)
+	}
+	return dial.Unknown
+}
+
+// connectTime is how long a starting node allows for connecting to a peer. With TLS that takes seven round trips, which L11
+// limits to 300 ms. Nothing has been measured yet, so it cannot be derived from the network.
+const connectTime = 3 * time.Second

@@ -41,6 +41,7 @@ func (n *Node) recover() ([]*paxos.Replica, error) {
 	cores := make([]*paxos.Replica, len(states))
 	for i, state := range states {
 		cores[i] = paxos.New(n.paxos(wire.GroupID(i+1)), state)
+		hidden.In(cores[i]).SetConnectTicks(uint64(connectTime / n.c.Tick))
 		if h := cores[i].Memberships(); h[len(h)-1].Slot > 0 && n.c.Learn != paxos.LearnOne && err == nil {
 			err = fmt.Errorf("engine: group %d has had a membership change, which needs learners %v, but %v is configured",
 				i+1, paxos.LearnOne, n.c.Learn)

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,56 +9,11 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/apply"
-	"github.com/paxbench/paxbench/engine/internal/handover"
 	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/internal/base/await"
 )
 
 // This file has the steps of Node.Close and Node.supervise.
-
-// retire transfers the leadership of this node's groups, and waits until their successors lead. The node keeps running
-// meanwhile, so that its commands in flight finish, its Resign is delivered, and its vote speeds up the election.
-func (n *Node) retire() {
-	// One election timeout is for the proposals, and one for the election.
-	limit := min(2*time.Duration(n.c.ElectionTicks)*n.c.Tick, n.closeTimeout/5)
-	ctx, cancel := n.view.Within(limit)
-	defer cancel()
-	led := slices.DeleteFunc(slices.Clone(n.groups), func(g *Group) bool { return !g.ledHere() })
-	for groups := range slices.Chunk(led, handover.GroupsMax) {
-		for _, g := range startRetiring(ctx, groups) {
-			for g.ledHere() || g.loop.Leader() == 0 {
-				if g.pause(ctx) != nil {
-					return
-				}
-			}
-		}
-	}
-}
-
-// startRetiring asks the groups to resign, and returns those that have a successor.
-func startRetiring(ctx context.Context, groups []*Group) (retiring []*Group) {
-	type answer struct {
-		group *Group
-		err   error
-	}
-	answers := make(chan answer, len(groups))
-	for _, g := range groups {
-		if !g.loop.Retire(func(err error) { answers <- answer{g, err} }) {
-			return nil
-		}
-	}
-	for range groups {
-		select {
-		case a := <-answers:
-			if a.err == nil {
-				retiring = append(retiring, a.group)
-			}
-		case <-ctx.Done(): // a loop may hang in a callback
-			return nil
-		}
-	}
-	return retiring
-}
 
 // drainTyped lets each typed state machine execute the commands in flight, so that its last snapshot has them. It gives up
 // if there is no quorum.

@@ -428,6 +428,9 @@ type answerFunc func(a *wire.Answer)
 
 func (f answerFunc) Answered(a *wire.Answer, _ string) { f(a) }
 
+// Retire is the first step of Node.Close. Call it from a coroutine (see DriverConfig.Go).
+func (d controls) Retire() { d.n.retire() }
+
 // Close stops the node in the same order as Node.Close. It fails all pending requests and releases all buffers. Nothing
 // is synced if the disk has failed.
 func (d *Driver) Close() error {
@@ -438,7 +441,7 @@ func (d *Driver) Close() error {
 		errs = append(errs, g.close())
 	}
 	d.disk.Close()
-	errs = append(errs, n.closeStores(n.Err() == nil), n.net.Close(), n.wal.Close())
+	errs = append(errs, n.net.Close(), n.closeStores(n.Err() == nil), n.wal.Close())
 	n.links.Close()
 	err := errors.Join(errs...)
 	n.noteStop(err)

@@ -48,6 +48,7 @@ func (e *election) noteSuccessor(n wire.NodeID) {
 // noteLeader is called when node n has begun to lead.
 func (e *election) noteLeader(n wire.NodeID) {
 	e.successor = 0
+	e.candidate = 0
 	b := &e.balancing
 	if b.named == 0 || b.named == n {
 		return

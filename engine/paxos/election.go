@@ -19,10 +19,12 @@ type election struct {
 	ballot          wire.Ballot // our own ballot in a pre-vote, in phase 1 or as leader; otherwise the leader's
 	resigned        wire.Ballot // the last ballot whose leader has named a successor
 	successor       wire.NodeID // that successor, until its election has begun or any node leads; otherwise 0
+	candidate       wire.NodeID // the successor or the last node that we promised, until we campaign or any node leads
 	heard           uint64      // tick of the last message from the leader
 	deadline        uint64      // tick at which the election timeout expires
 	beat            uint64      // tick at which we last sent a heartbeat or a pre-vote request
 	leaderUncertain bool        // the leader may have stepped down, so keep ticking until it is heard from again
+	retired         bool        // this replica has resigned because it will soon stop
 	fruitless       bool        // an election has begun since a slot was last chosen or the timeout last expired
 	failures        int         // how often the timeout has doubled since a slot was last chosen
 	adaptiveTimeout adaptiveTimeout
@@ -120,14 +122,27 @@ func (e *election) leasedFrom(n wire.NodeID) bool {
 	return e.lease.blocks(n)
 }
 
-// leaderGone schedules an early election if this replica follows node n, or waits for it as the successor.
+// leaderGone schedules an early election if this replica follows node n, or waits for its election.
 func (e *election) leaderGone(n wire.NodeID) {
-	if e.role != Follower || n == 0 || cmp.Or(e.leader, e.successor) != n {
+	if e.role != Follower || n == 0 || cmp.Or(e.leader, e.candidate) != n {
 		return
 	}
 	e.leader = 0
 	soon := e.now + 1 + e.rng.below(uint64(2*e.c.HeartbeatTicks))
 	e.deadline = min(e.deadline, soon)
+}
+
+// checkCandidate schedules an early election if the node that we expect to win cannot be reached. The hint that it has
+// exited is not enough, because it may come before the message that makes us wait for the node.
+func (e *election) checkCandidate() {
+	if e.candidateDown() {
+		e.leaderGone(e.candidate)
+	}
+}
+
+func (e *election) candidateDown() bool {
+	i := e.index(e.candidate)
+	return i >= 0 && e.peers[i].link.dialed.Down()
 }
 
 // onResign handles a leader's announcement that it no longer leads at m.Ballot. It reports whether this replica is the
@@ -149,6 +164,7 @@ func (e *election) onResign(m *wire.Message) (succeeds bool) {
 	}
 	e.resigned = m.Ballot
 	e.successor = wire.NodeID(m.Slot)
+	e.candidate = e.successor
 	e.noteSuccessor(e.successor)
 	if e.successor == e.c.Self {
 		return true

@@ -66,7 +66,9 @@ func (r *Replica) onPrepare(m *wire.Message, from int) {
 			return // do not reply; the candidate will retry
 		}
 		r.raise(m.Ballot, "another node prepares")
-		r.election.leader, r.election.fruitless = 0, true
+		r.election.leader = 0
+		r.election.candidate = m.From
+		r.election.fruitless = true
 	} else if r.election.leader == 0 && (r.disk.waited(r.now) >= uint64(r.c.RetransmitTicks) ||
 		r.acceptor.reporting(from, m.Ballot, m.Slot)) {
 		// The candidate asks again because our promise is waiting for a slow disk or link. Tell it to keep waiting.
@@ -99,6 +101,9 @@ func (r *Replica) onHeartbeat(m *wire.Message, from int) {
 	}
 	ack := wire.Message{Kind: wire.KindHeartbeatAck, Ballot: m.Ballot, Round: m.Round,
 		Chain: r.learner.behindFlag() | r.diskReport()}
+	if r.election.retired { // or a successor that stops too could name this node in turn
+		ack.Chain |= behindBit
+	}
 	if !r.learner.hasSpace() {
 		ack.Slot = r.learner.chosen + 1
 	}
@@ -143,6 +148,9 @@ func (r *Replica) promiseAndFollow(leader wire.NodeID, b wire.Ballot) {
 func (r *Replica) follow(leader wire.NodeID, b wire.Ballot) {
 	if b == r.election.resigned {
 		return // the Resign has overtaken this message, which must not end the successor's election
+	}
+	if leader == r.election.candidate && r.election.candidateDown() {
+		return // the news of its exit has overtaken this message
 	}
 	r.proposer.stepDown("another node leads")
 	r.proposer.undecided.changes = nil

@@ -3,11 +3,12 @@ package paxos
 import (
 	"cmp"
 
+	"github.com/paxbench/paxbench/internal/base/dial"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // This file holds what the replica knows about the links to its peers, and the rules that follow from it: when a frame
-// may be sent again, how much may be sent, and how long a peer may be silent. Safety does not depend on it.
+// may be sent again, how much may be sent, and how long a peer may be silent. Paxos is safe without it.
 // docs/internals/flow-control.md explains the design.
 
 // Link describes the link to a peer. With the zero value, the replica relies on its timeouts alone.
@@ -25,6 +26,7 @@ type Link struct {
 // link is a Link, and what follows from its recent states.
 type link struct {
 	Link
+	dialed   dial.State
 	arrived  horizon // the peer has had time to read what was sent before this
 	answered horizon // in both directions, there has also been time for a disk write and a reply
 }
@@ -56,6 +58,13 @@ func (r *Replica) Links(state func(peer wire.NodeID) Link) {
 		resend := uint64(r.c.RetransmitTicks)
 		p.link.arrived.advance(r.now, p.link.Held, max(resend/4, 1))
 		p.link.answered.advance(r.now, max(p.link.Held, p.link.PeerHeld), max(resend/2, 1)+min(p.writeTicks, resend))
+	}
+}
+
+// SetDialState tells the replica what the transport has observed when it last connected to a peer.
+func (r controls) SetDialState(peer wire.NodeID, s dial.State) {
+	if i := r.index(peer); i >= 0 {
+		r.peers[i].link.dialed = s
 	}
 }
 

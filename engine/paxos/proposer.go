@@ -54,6 +54,7 @@ const undecidedFor = 8
 
 // campaign starts an election when the election timeout expires, and resends the requests of an election in progress.
 func (p *proposer) campaign() {
+	p.election.checkCandidate()
 	switch {
 	case p.election.due():
 		p.election.timedOut()
@@ -69,6 +70,7 @@ func (p *proposer) campaign() {
 // working leader. Without a pre-vote, a partitioned node would depose the leader each time it reconnects.
 func (p *proposer) startPreVote() {
 	p.stepDown("its election failed")
+	p.election.candidate = 0
 	if p.election.leasedFrom(p.c.Self) {
 		return // retry at the next tick
 	}

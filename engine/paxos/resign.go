@@ -82,6 +82,7 @@ func (r controls) Retire(reason string) bool {
 	if l == nil || l.bestSuccessor() == 0 || !l.members.canChoose(l.working().without(l.self)) {
 		return false
 	}
+	l.election.retired = true
 	l.resign(resignation{reason: reason})
 	return true
 }
@@ -177,14 +178,13 @@ func (l *leader) inTransition() bool {
 	return l.change.on || l.members.upcoming() || l.learner.chosen < l.barrier || l.standby.engaged
 }
 
-// working returns the nodes that reply, except those whose disks stall together with the leader's.
+// working returns the nodes that reply and can still be reached, except those whose disks stall together with the leader's.
 func (l *leader) working() nodeSet {
 	nodes := l.alive()
-	if !l.disk.stalled {
-		return nodes
-	}
 	for i := range l.peers {
-		if i == l.self || l.peers[i].writeTicks >= l.disk.waited(l.now)/2 {
+		p := &l.peers[i]
+		stalls := l.disk.stalled && (i == l.self || p.writeTicks >= l.disk.waited(l.now)/2)
+		if stalls || p.link.dialed.Down() {
 			nodes = nodes.without(i)
 		}
 	}

@@ -3,6 +3,7 @@ package paxos
 import (
 	"fmt"
 
+	"github.com/paxbench/paxbench/internal/base/dial"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -20,18 +21,20 @@ import (
 //	                  <-  Seen(number, highest ballot X promised to Y, highest slot X acknowledged to Y)
 //
 // If X's log shows a lower promise or ends before that slot, X enters recovery (vote_recovery.go). Otherwise X becomes
-// active when all members have replied or half of ElectionTicks has passed.
+// active when all voters have replied, which takes one round trip. It gives up on a silent voter
 //
-// The check takes one round trip if all nodes are up, and half of ElectionTicks otherwise. X would not start an
-// election before ElectionTicks anyway, so the check does not delay the election in a restarted cluster. It also ends
-// before a leader that needs X for its quorum steps down. A replica skips the check if it has never run or is the only
-// member.
+//   - after half of ElectionTicks, if no process listens at the voter's address, or if a leader and a quorum without X
+//     have replied;
+//   - otherwise after the time that connecting may take (SetConnectTicks), or connectedWaits times that once it is connected.
+//
+// X would not start an election before ElectionTicks anyway, so a stopped process does not delay the election in a
+// restarted cluster. A replica skips the check if it has never run or is the only member.
 //
 // # Guarantees
 //
 // Everything that Y reports was durable on X before X sent it. A log that ends earlier is therefore an older copy, and
 // there are no false positives. The check detects an older copy before it can vote or promise, provided that a peer
-// with evidence replies within half of ElectionTicks. A peer has evidence if it has received either of the following
+// with evidence replies before X gives up on it. A peer has evidence if it has received either of the following
 // since it last started:
 //
 //   - a vote from X for a slot beyond the end of the copy's log (votes go to the leader at the time, and to other nodes
@@ -46,12 +49,21 @@ import (
 // close with the process. A leader's later heartbeat can still reveal the rollback (see checkVote), but X may have
 // voted by then. If every node that had evidence has restarted, the rollback goes undetected.
 type startupCheck struct {
-	until  uint64 // tick at which the check times out; 0 once the check is over
+	until  uint64 // first tick at which the check may time out; 0 once the check is over
 	number uint64 // identifies this start, so that replies to an earlier start are ignored
 	asked  uint64 // tick of the last request
+
+	connectTicks uint64 // see SetConnectTicks
 }
 
 func (c *startupCheck) waiting() bool { return c.until != 0 }
+
+// SetConnectTicks tells a new replica how long the transport may need to connect to a peer that is running.
+func (r controls) SetConnectTicks(ticks uint64) { r.recovery.startup.connectTicks = ticks }
+
+// connectedWaits lengthens the wait for a peer that is evidently running. It replies over a connection of its own, and may
+// first have to notice that its connection to our previous process is dead.
+const connectedWaits = 3
 
 // beginStartupCheck starts the startup check, unless this replica does not need one.
 func (rc *recovery) beginStartupCheck() {
@@ -62,21 +74,60 @@ func (rc *recovery) beginStartupCheck() {
 	rc.askSeen()
 }
 
-func (rc *recovery) askSeen() {
-	rc.startup.asked = rc.now
-	ask := rc.members.voters.without(rc.self)
+// unanswered returns the other voters that have yet to answer the startup check.
+func (rc *recovery) unanswered() nodeSet {
+	silent := rc.members.voters.without(rc.self)
 	for i := range rc.peers {
 		if rc.peers[i].answered {
-			ask = ask.without(i)
+			silent = silent.without(i)
 		}
 	}
-	rc.sendTo(ask, &wire.Message{Kind: wire.KindBack, Round: rc.startup.number, Incarnations: rc.incarnations.stamp}, 0)
+	return silent
+}
+
+func (rc *recovery) askSeen() {
+	rc.startup.asked = rc.now
+	silent := rc.unanswered()
+	if rc.now >= rc.startup.until { // a voter that has missed our addition ignores the request
+		rc.members.introduce(silent, silent)
+	}
+	rc.sendTo(silent, &wire.Message{Kind: wire.KindBack, Round: rc.startup.number, Incarnations: rc.incarnations.stamp}, 0)
+}
+
+// expectsWitness reports whether the startup check keeps waiting for a silent voter. A leader alone is no reason to stop,
+// because it may be as outdated as this replica.
+func (rc *recovery) expectsWitness() bool {
+	silent := rc.unanswered()
+	answered := rc.members.voters.without(rc.self) &^ silent
+	leader := rc.index(rc.election.leader)
+	led := leader >= 0 && answered.has(leader) && rc.members.canChoose(answered)
+	member := rc.members.replicationTargets().has(rc.self) && !rc.members.removed // the voters answer no other node
+	if led || !member {
+		return false
+	}
+	for i := range rc.peers {
+		if silent.has(i) && rc.now < rc.startup.ticksFor(rc.peers[i].link.dialed) {
+			return true
+		}
+	}
+	return false
+}
+
+// ticksFor returns how long after the start a peer in the given state may still answer.
+func (c *startupCheck) ticksFor(s dial.State) uint64 {
+	switch s {
+	case dial.Refused:
+		return 0
+	case dial.Connected:
+		return connectedWaits * c.connectTicks
+	}
+	return c.connectTicks
 }
 
 // startupTick repeats the request, and ends the startup check when it times out.
 func (rc *recovery) startupTick() {
 	switch {
-	case rc.now >= rc.startup.until:
+	case rc.now >= rc.startup.until && !rc.expectsWitness():
 		rc.startup.until = 0
 	case rc.now-rc.startup.asked >= uint64(rc.c.HeartbeatTicks):
 		rc.askSeen()
@@ -135,10 +186,7 @@ func (rc *recovery) onSeen(m *wire.Message, from int) {
 		return
 	}
 	rc.peers[from].answered = true
-	for i := range rc.peers {
-		if i != rc.self && rc.members.voters.has(i) && !rc.peers[i].answered {
-			return
-		}
+	if rc.unanswered() == 0 {
+		rc.startup.until = 0
 	}
-	rc.startup.until = 0
 }

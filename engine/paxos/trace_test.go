@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/paxbench/paxbench/internal/base/dial"
 	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -41,6 +42,7 @@ import (
 //	memory node=I ahead=B fetch=B    tell node I how much memory it has for votes and for fetched slots
 //	replies node=I send=B hold=B     the same for the promises and recovery replies that it sends and collects
 //	gone node=I peer=J               tell node I that J's process has exited
+//	dialed node=I peer=J is=STATE    tell node I that its connection to J is unknown, connected, failed or refused
 //	hang node=I [query]              make node I's state machine hang, in its next slot or at once in a query
 //	resume node=I                    undo hang
 //	rests up=(I,...)                 print which nodes may quiesce while these nodes are up
@@ -48,11 +50,15 @@ import (
 //	elect node=I [verbose]           let the other nodes almost time out, tick I until its pre-vote, and settle
 //	resign node=I                    make node I give up leadership at once
 //	retire node=I                    the same, but only when its proposals are chosen
+//	yielding node=I                  print whether node I holds back proposals because it is resigning
+//	successor node=I                 print the node that leader I would name
+//	deadlines                        print the ticks until each follower starts an election
 //	step-down node=I                 make node I lose leadership, without a successor
 //	transfer node=I to=J             transfer leadership from I to J
 //	hand-over node=I to=J            the same, as a degraded leader
 //	displaced node=I peer=J          tell node I that J led until it became slow
 //	propose node=I values=(a,b,...)  propose each value in its own slot
+//	fill node=I slots=K              get K slots chosen without ticks, and print nothing
 //	read node=I                      start a linearizable read
 //	read-index node=I                start a linearizable read on a follower
 //	sync node=I [records=K]          make K records (default all) durable and send the messages that waited
@@ -68,7 +74,8 @@ import (
 //	lease node=I                     print the state of node I's lease at its current clock reading
 //	clock node=I by=K                advance I's clock by K units without ticks, as in a pause (a tick is 1 unit)
 //	crash node=I [keep=K]            stop node I; K unsynced records survive
-//	restart node=I [asks]            start node I; it runs the startup check only with asks
+//	restart node=I [asks]            start node I; it runs the startup check only with asks, and connect=K lets
+//	                                 connections take K ticks
 //	rot node=I [lose=K]              remove the last K records of a stopped node, which notices the damage
 //	torn node=I [lose=K] [copy]      like rot, but the log looks as after an unfinished write, or is a copy
 //	torn node=I reboot               like torn, as after a reboot under relaxed fsync
@@ -241,6 +248,9 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		}
 	case "rested":
 		nd.r.Rested(uint64(arg("ticks", 0)), nodesArg(t, d, "up"))
+	case "dialed":
+		state := name(d, "is", []string{"unknown", "connected", "failed", "refused"})
+		hidden.In(nd.r).SetDialState(wire.NodeID(arg("peer", 0)), dial.State(state))
 	case "gone":
 		nd.r.PeerGone(wire.NodeID(arg("peer", 0)))
 		tr.c.collect(nd)
@@ -299,6 +309,23 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 			fmt.Fprintln(&tr.out, "no successor")
 		}
 		tr.c.collect(nd)
+	case "yielding":
+		fmt.Fprintln(&tr.out, nd.r.Yielding())
+	case "successor":
+		fmt.Fprintln(&tr.out, nd.r.proposer.leading.bestSuccessor())
+	case "deadlines":
+		for _, nd := range tr.c.nodes {
+			if nd.r != nil && nd.r.election.role == Follower {
+				fmt.Fprintf(&tr.out, "%d: in %d ticks\n", nd.id, int64(nd.r.election.deadline-nd.r.now))
+			}
+		}
+	case "fill":
+		for range arg("slots", 1) {
+			value := fmt.Sprint("v", nd.r.learner.chosen)
+			tr.propose(&datadriven.TestData{CmdArgs: []datadriven.CmdArg{{Key: "values", Vals: []string{value}}}}, nd)
+			tr.settle()
+		}
+		tr.out.Reset()
 	case "step-down":
 		nd.r.begin()
 		nd.r.proposer.stepDown("it is told to")
@@ -320,6 +347,7 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		tr.c.told = !d.HasArg("asks")
 		tr.c.start(nd)
 		tr.c.told = false
+		hidden.In(nd.r).SetConnectTicks(uint64(arg("connect", 0)))
 	case "rot":
 		tr.c.rot(nd, arg("lose", 1))
 	case "rollback":

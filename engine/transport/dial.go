@@ -2,25 +2,31 @@ package transport
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/base/dial"
 	"github.com/paxbench/paxbench/internal/base/dns"
+	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/wire"
 )
 
 // route is the list of addresses at which a link dials its peer. To change the list, the link replaces the route and
 // cancels the old route's context.
 type route struct {
-	addrs []string // host:port, most likely first
-	turn  int      // index of the address to dial, advanced on failure; used only by the dialing goroutine
-	ctx   context.Context
-	stop  context.CancelFunc
+	addrs    []string // host:port, most likely first
+	turn     int      // index of the address to dial, advanced on failure; used only by the dialing goroutine
+	refusals int      // consecutive attempts that found no listener; used likewise
+	ctx      context.Context
+	stop     context.CancelFunc
 
 	timeouts atomic.Int32 // handshakes that have timed out since the last one succeeded
 
@@ -78,19 +84,52 @@ func (l *link) reroute(addrs []string) {
 func (l *link) dialOnce(r *route) (*peerOut, error) {
 	addr := r.addrs[r.turn%len(r.addrs)]
 	ends, err := l.resolve(r, addr)
+	refused := err == nil
 	for _, end := range ends {
 		c, failed := l.dialEnd(r, addr, end)
 		if failed == nil {
 			r.handshakeEnded(nil)
+			r.refusals = 0
+			l.noteDial(dial.Connected)
 			return c, nil
 		}
+		refused = refused && errors.Is(failed, syscall.ECONNREFUSED)
 		if err == nil { // the first error is the most informative
 			err = failed
 		}
 	}
 	r.turn++
 	r.handshakeEnded(err)
+	l.noteDial(r.failed(refused))
 	return nil, err
+}
+
+// failed counts an unsuccessful attempt, and returns what the attempts so far show.
+func (r *route) failed(refused bool) dial.State {
+	if !refused {
+		r.refusals = 0
+		return dial.Failed
+	}
+	r.refusals++
+	if r.refusals < len(r.addrs) {
+		return dial.Failed
+	}
+	return dial.Refused
+}
+
+func (l *link) noteDial(s dial.State) { l.dialed.Store(int32(s)) }
+
+// controls has the methods of a TCP that are only for the engine, which reaches them with hidden.In.
+type controls struct{ t *TCP }
+
+type hiddenControls = hidden.Field[controls]
+
+// DialState returns the outcome of the latest attempt to connect to a peer.
+func (c controls) DialState(id wire.NodeID) dial.State {
+	if l := c.t.link(id); l != nil {
+		return dial.State(l.dialed.Load())
+	}
+	return dial.Unknown
 }
 
 // resolve returns the ip:port addresses for addr. If the lookup takes longer than DialTimeout, resolve marks the link
@@ -153,6 +192,7 @@ func (l *link) dialAs(r *route, addr, end string, legacy bool) (*peerOut, error)
 	if err != nil {
 		return nil, err
 	}
+	l.dialed.CompareAndSwap(int32(dial.Refused), int32(dial.Unknown)) // a process listens again
 	// Closing the connection interrupts the handshake. r.ctx ends when the peer's addresses change or the link is closed.
 	unwatch := context.AfterFunc(r.ctx, func() { raw.Close() })
 	defer unwatch()

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/paxbench/paxbench/internal/base/dial"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -56,6 +58,34 @@ func TestPeerGoneAfterReset(t *testing.T) {
 	b.Close()
 	if id := <-gone; id != 2 {
 		t.Fatalf("node %d is reported, it was 2 that ended", id)
+	}
+}
+
+// TestDialState checks that only a closed port counts as refused. A starting node does not wait for such a peer, so it would
+// otherwise miss a witness.
+func TestDialState(t *testing.T) {
+	lns, addrs := bind(t, 2)
+	port := &dyingPort{Listener: lns[1]}
+	port.dying.Store(true)
+	a := open(t, Config{Self: 1, Listener: lns[0], Peers: addrs})
+	b := open(t, Config{Self: 2, Listener: port, Peers: addrs})
+	becomes := func(what string, s dial.State) {
+		eventually(t, what, func() bool { return hidden.In(a).DialState(2) == s })
+	}
+	becomes("unknown", dial.Unknown)
+	a.Serve(discard)
+	b.Serve(discard)
+	becomes("failed", dial.Failed)
+	port.dying.Store(false)
+	becomes("connected", dial.Connected)
+	b.Close()
+	becomes("refused", dial.Refused)
+
+	r := route{addrs: []string{"old", "new"}}
+	for i, refused := range []bool{true, false, true, true} {
+		if got := r.failed(refused); (got == dial.Refused) != (i == 3) {
+			t.Errorf("attempt %d at two addresses: state %d", i, got)
+		}
 	}
 }
 

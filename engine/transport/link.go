@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/batching"
+	"github.com/paxbench/paxbench/internal/base/dial"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -43,6 +44,7 @@ type link struct {
 	failing int64         // when the current series of failed attempts began, or 0
 	wasUp   bool          // the peer has been connected, and PeerGone has not been called since
 
+	dialed   atomic.Int32          // a dial.State
 	lastErr  atomic.Pointer[error] // why the last connection attempt failed, or nil if it succeeded
 	flapping atomic.Bool           // connections keep breaking soon after they come up
 
@@ -174,6 +176,7 @@ func (l *link) down() {
 func (l *link) connect() *peerOut {
 	short := l.since != 0 && monotonic()-l.since < int64(stableAfter)
 	l.flapping.Store(short)
+	l.noteDial(dial.Unknown)
 	if !short {
 		l.pause = 0
 	}
@@ -182,17 +185,18 @@ func (l *link) connect() *peerOut {
 		if l.via != r { // the addresses have changed, so reset the retry state
 			l.via, l.pause, l.since, l.failing, l.warned, l.wasUp = r, 0, 0, 0, false, false
 			l.flapping.Store(false)
+			l.noteDial(dial.Unknown)
 		}
 		if l.pause > 0 {
 			l.down()
 			l.backoff()
 		}
 		l.pause = min(max(2*l.pause, l.t.c.RetryMin), l.t.c.RetryMax)
-		dial, expected := l.wanted()
+		wanted, expected := l.wanted()
 		if l.ctx.Err() != nil {
 			return nil
 		}
-		if !dial {
+		if !wanted {
 			l.since = 0
 			l.failing = 0
 			continue

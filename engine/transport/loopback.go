@@ -10,6 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/internal/clock"
+	"github.com/paxbench/paxbench/internal/base/dial"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -177,6 +178,14 @@ func (n *loopNode) CarriesPieces(wire.NodeID) bool {
 	n.net.mu.RLock()
 	defer n.net.mu.RUnlock()
 	return n.net.filter == nil
+}
+
+// DialState tells the engine that a closed node would refuse a connection.
+func (n *loopNode) DialState(to wire.NodeID) dial.State {
+	if n.net.node(to) == nil {
+		return dial.Refused
+	}
+	return dial.Unknown
 }
 
 // deliver passes f and its reference to the handler. If the node is not serving, it returns false and the caller keeps

@@ -55,6 +55,8 @@ type TCP struct {
 
 	fileLimit func() int // returns the process's open-file limit; replaced in tests
 	refusals  [rejects]refusalLog
+
+	hiddenControls
 }
 
 var _ Transport = (*TCP)(nil)
@@ -88,6 +90,7 @@ func Listen(c Config) (*TCP, error) {
 
 		fileLimit: openfiles.Limit,
 	}
+	*hidden.Get(&t.hiddenControls) = controls{t}
 	t.clientsQueued.Part = hidden.Get(&c.nodeBudget).Replies
 	t.uploads.memory.Part = hidden.Get(&c.nodeBudget).Uploads
 	t.uploads.overdraft = make(chan struct{}, overdraftsMax)

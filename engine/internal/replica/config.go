@@ -14,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/base/budget"
+	"github.com/paxbench/paxbench/internal/base/dial"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -31,6 +32,8 @@ type Host interface {
 	Send(to wire.NodeID, f *wire.Buffer)
 	// Link returns the state of the link to a peer at time now.
 	Link(to wire.NodeID, now int64) flow.State
+	// DialState returns the outcome of the latest attempt to connect to a peer.
+	DialState(to wire.NodeID) dial.State
 	// RoundTrip returns the round-trip time to a peer, if it is known.
 	RoundTrip(to wire.NodeID) (time.Duration, bool)
 	// ServesFollowers reports whether a peer is known to answer requests for a read index.
@@ -160,6 +163,7 @@ const SnapshotRetryTicks = 50
 // coreControls has the methods of the core that are not part of its public API.
 type coreControls interface {
 	SetDisplaced(wire.NodeID)
+	SetDialState(wire.NodeID, dial.State)
 	HandOver(to wire.NodeID, reason string)
 	Retire(reason string) bool
 	HoldChange()

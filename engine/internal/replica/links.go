@@ -11,6 +11,7 @@ import (
 func (l *Loop) noteLinks() {
 	l.controls.SetDisplaced(l.cluster.Displaced())
 	l.core.Links(func(peer wire.NodeID) paxos.Link {
+		l.controls.SetDialState(peer, l.host.DialState(peer))
 		s := l.host.Link(peer, l.now)
 		return paxos.Link{Window: s.Window, Backlog: s.Backlog, Bandwidth: s.Bandwidth, Busy: s.Busy,
 			RoundTrip: int(s.RoundTrip / l.c.Tick), Held: l.ticksUp(s.Held), PeerHeld: l.ticksUp(s.PeerHeld),

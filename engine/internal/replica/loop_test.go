@@ -16,6 +16,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/base/dial"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -38,6 +39,7 @@ func (s stub) Now() int64                                { return s.f.now }
 func (s stub) Send(_ wire.NodeID, f *wire.Buffer)        { s.f.sent++; f.Release() }
 func (stub) ServesFollowers(wire.NodeID) bool            { return true }
 func (stub) Link(wire.NodeID, int64) flow.State          { return flow.State{} }
+func (stub) DialState(wire.NodeID) dial.State            { return dial.Unknown }
 func (stub) RoundTrip(wire.NodeID) (time.Duration, bool) { return 0, false }
 func (s stub) Submit(w *commit.Work)                     { s.f.syncer.Put(w) }
 func (stub) SyncNanos() int64                            { return 0 }

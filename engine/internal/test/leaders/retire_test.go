@@ -11,6 +11,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
+	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -80,6 +81,40 @@ func TestCloseTransfersQuiescentGroups(t *testing.T) {
 			time.Sleep(2 * time.Second)
 		}
 	})
+}
+
+// TestSeveralNodesCloseTogether stops two of five nodes, which may name each other, and then the rest. Neither a group nor a
+// call of Close may wait for a successor that has stopped.
+func TestSeveralNodesCloseTogether(t *testing.T) {
+	for gap := range 8 {
+		t.Run(fmt.Sprint(gap), rig.Virtual(func(t *testing.T) {
+			c, _ := handoverCluster(t, 5, func(c *engine.Config) {
+				c.Groups = 20
+				c.ElectionTicks = 100
+			})
+			c.Net.SetFault(transport.Fault{DelayMin: time.Millisecond, DelayMax: time.Millisecond})
+			closeAll := func(ids ...wire.NodeID) {
+				began := time.Now()
+				var closing sync.WaitGroup
+				for _, id := range ids {
+					closing.Go(func() { c.Nodes[id].Close() })
+					time.Sleep(time.Duration(gap) * time.Millisecond)
+				}
+				closing.Wait()
+				if took := time.Since(began); took > 200*time.Millisecond {
+					t.Errorf("nodes %v took %v to close", ids, took)
+				}
+			}
+			closeAll(1, 2)
+			time.Sleep(300 * time.Millisecond)
+			for _, g := range rig.Groups(c.Nodes[3]) {
+				if leader := rig.Stages(g).Loop.Leader(); leader <= 2 {
+					t.Errorf("group %d has the leader %d", g.ID(), leader)
+				}
+			}
+			closeAll(3, 4, 5)
+		}))
+	}
 }
 
 // TestCloseDoesNotWaitForLostPeers checks that a successor which never answers delays Close only briefly.
