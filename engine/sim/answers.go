@@ -65,7 +65,11 @@ func (o *oracle) checkElected(p *proc, b wire.Ballot, barrier wire.Slot) {
 	if o.w.k.Mode != paxos.ModeMulti || r.d == nil {
 		return
 	}
-	if h := r.d.Memberships(); p.lossState.rolledBack && p.lossState.unawareIn(o.g) && len(h[len(h)-1].Members) == 1 {
+	h := r.d.Memberships()
+	wasAlone := slices.ContainsFunc(o.configs, func(m wire.Membership) bool {
+		return m.Slot == h[len(h)-1].Slot && len(m.Members) == 1 && m.Has(p.id)
+	})
+	if wasAlone && p.lossState.rolledBack && p.lossState.unawareIn(o.g) {
 		o.w.leavePromises("rollbacks to when the node was alone")
 		return
 	}

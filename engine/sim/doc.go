@@ -76,7 +76,8 @@
 //
 // Any earlier directory of a node may return. The simulator's own record of who has seen what then decides whether the
 // node must notice. If the faults combine into one that is not survived, the schedule ends there without a violation, and
-// a counter names the reason (world.leavePromises).
+// a counter names the reason (world.leavePromises). Such an excuse rests on the simulated world, as in "no witness could be
+// reached", and never on what the engine has noticed or how long it has waited.
 //
 // The operator sees a node's error or status, and takes the first possible step that package remedy advises. If that is
 // to wait or to start again, the cluster must come back by itself.
@@ -176,8 +177,8 @@
 //     the promises of a quorum (checkElected). A node's votes and promises do not count in a group in which it has
 //     lost votes without knowing it.
 //   - S15: a restarted node has all of its durable data, or reports the loss (checkRestart, checkRefusal). It does
-//     not vote on an earlier directory once a peer that knows better has answered (judgeRollback), and sets its log aside
-//     only beside a recovery quorum (noteLogSetAside).
+//     not vote on an earlier directory while a peer that knows better can be reached (judgeRollback), and sets its log
+//     aside only beside a recovery quorum (noteLogSetAside).
 //   - S16: a seed always produces the same trace (Batch).
 //   - S17: every queue, buffer and table in GroupDriver.Usage stays within its limit, and no files leak (checkBounds,
 //     checkFiles).
@@ -249,7 +250,10 @@
 //   - Clients are a model. Package client is not used, because it starts goroutines.
 //   - The old cluster's nodes do not run after a disaster, and the recovery itself is not interrupted.
 //   - Every node runs this build's code, so a cluster is at level 0 or at the highest. "make upgrade-test" has the others.
-//   - A request for a peer's identity takes no time.
+//   - Connecting takes three to seven round trips, but the identities are exchanged at one instant. A later request for a
+//     peer's identity takes no time.
+//   - A joining node chooses its cluster with the real rule, but does not run package join, which needs TCP.
+//   - A clean stop that is part of a fault of the directory does not wait for a successor.
 //   - A vote that a peer has seen obliges a node to notice its rollback only in Multi-Paxos while no member changes,
 //     and before its first recovery. A later start or incarnation counts in every mode.
 //   - The operator has no backups, and uses Rejoin in place of RebuildStore. Outside production, the simulator itself

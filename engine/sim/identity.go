@@ -15,6 +15,7 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/dial"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -27,11 +28,34 @@ import (
 type handshake struct {
 	from, to int // the runID of each process at the time of the handshake
 	ok       bool
-	at       int64
+	due      int64 // when the next attempt ends, unless ok is set
 }
 
 // handshakeRetry is how long a process waits before it retries a rejected handshake.
 const handshakeRetry = int64(5 * time.Millisecond)
+
+// handshakeTime returns how long it takes to connect: three round trips, and up to four more for TLS and for the peer to
+// verify the process.
+func (n *network) handshakeTime(from, to wire.NodeID) time.Duration {
+	trip := n.w.k.RoundTrip + n.detour(from, to)
+	return n.w.between(3*trip, 7*trip)
+}
+
+// DialState tells the node what a real transport would observe. Without the handshake, the transport stands for a custom
+// one, which never reports a connection.
+func (t *port) DialState(id wire.NodeID) dial.State {
+	p, q := t.p, t.p.w.proc(id)
+	if q == nil || !p.reachesBothWays(q) || !t.dials(id, q.addr) {
+		if p.w.k.silentOutages {
+			return dial.Unknown
+		}
+		return dial.Refused
+	}
+	if m := &p.w.net.handshakes[p.id-1][id-1]; m.ok && m.from == p.runID && m.to == q.runID {
+		return dial.Connected
+	}
+	return dial.Unknown
+}
 
 // connected reports whether frames may pass from one process to another. It performs a handshake if one is due.
 func (n *network) connected(from, to *proc) bool {
@@ -44,11 +68,13 @@ func (n *network) connected(from, to *proc) bool {
 	m := &n.handshakes[from.id-1][to.id-1]
 	if from.duplicate || to.duplicate {
 		m = new(handshake) // a copy shares the real node's ID, so do not cache its result
+	} else if m.from != from.runID || m.to != to.runID {
+		*m = handshake{from: from.runID, to: to.runID, due: n.w.now + int64(n.handshakeTime(from.id, to.id))}
 	}
-	if m.from == from.runID && m.to == to.runID && (m.ok || n.w.now < m.at+handshakeRetry) {
+	if m.ok || n.w.now < m.due {
 		return m.ok
 	}
-	*m = handshake{from: from.runID, to: to.runID, at: n.w.now}
+	m.due = n.w.now + handshakeRetry
 	from.noteHandshake(to, true)
 	to.noteHandshake(from, false)
 	hello := from.identityFor(to, transport.Standing{})
@@ -78,7 +104,8 @@ func (p *proc) joinedForeignCluster() bool {
 		return false
 	}
 	configured, joins := p.peers()
-	trusted := p.w.k.AnyOrder || configured[source] != ""
+	listed := p.w.k.AnyOrder && p.w.proc(source).hasVoted()
+	trusted := listed || configured[source] != ""
 	emptied := p.lossState.mayLackData() && own.Flags&transport.Empty != 0
 	hasVotes := p.mayVote() && !emptied
 	return joins && trusted && !hasVotes

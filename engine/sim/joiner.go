@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/adminapi/census"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -37,4 +38,35 @@ func (p *proc) cancelJoin(o *oracle, id wire.NodeID) {
 	}
 	o.cancelled = append(o.cancelled, id)
 	w.request(p, o, ch)
+}
+
+// findsOwnCluster lets a joining node choose among the answers at its addresses, and reports whether it goes on to join. The
+// addresses are those of the voters, and sometimes a stale one at which another cluster answers.
+func (p *proc) findsOwnCluster() bool {
+	const own, other = "own", "other"
+	w := p.w
+	voters := map[wire.NodeID]string{}
+	seeds := census.Seeds{}
+	for _, m := range w.oracles[0].newest().Members {
+		q := w.proc(m.Node)
+		voters[q.id] = q.addr
+		if q != p && p.reachesBothWays(q) {
+			seeds[q.addr] = census.Answer{UUID: own, Members: voters}
+		}
+	}
+	// If only the other cluster answered, the fault would not be survived.
+	if len(seeds) == 0 || w.net.calm || !w.chance(4) {
+		return len(seeds) > 0
+	}
+	w.counts["stale addresses of joiners"]++
+	stale := pick(w.rng, "a:1", "z:1")
+	seeds[stale] = census.Answer{UUID: other, Members: map[wire.NodeID]string{w.anyProc().id: stale}}
+	uuid, err := seeds.Choose(wire.Member{Node: p.id, Addr: p.addr})
+	if uuid == other {
+		w.fail("UUID", p.id, 0, "joins another cluster, although its own answers")
+	}
+	if err != nil && voters[p.id] != "" {
+		w.fail("L5", p.id, 0, "does not recognize the cluster in which it is a voter: %v", err)
+	}
+	return err == nil
 }

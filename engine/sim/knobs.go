@@ -44,6 +44,8 @@ type Knobs struct {
 	strict     bool // whether they run with Config.StrictTornTail
 	grows      bool // whether two voters are added before the fault phase, and the members stay the same during it
 
+	silentOutages bool // whether dialing a stopped node, or over a cut link, gets no answer instead of a refusal
+
 	fixedInterval *time.Duration // Config.BatchInterval
 	cpuInterval   time.Duration  // the batch interval that the nodes have chosen under a CPU limit
 
@@ -406,6 +408,7 @@ var Vital = append(faultNames(),
 	"reboots that lost acknowledged records", "starts without the volume", "intact volumes returned",
 	"logs set aside unattended", "logs kept for a repair", "starts without access refused",
 	"unfinished writes taken for damage", "levels raised", "versions raised", "states migrated",
+	"distant witnesses", "leaders retired", "stops at the same time", "stale addresses of joiners",
 	"hashes sent", "copies detected", "salted sessions", "inline iterations",
 	"links filled", "pieces of frames", "frames refused by a full link",
 	"leader jobs", "clusters refounded", "clusters restored", "snapshots installed from before a recovery",

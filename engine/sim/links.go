@@ -19,6 +19,9 @@ import (
 // linksStream selects the random stream that pickLinks uses.
 const linksStream = 0x11c5
 
+// roundTripMax is the longest round trip that L11 allows.
+const roundTripMax = 300 * time.Millisecond
+
 // logUniform returns a number between lo and hi, in which each order of magnitude is equally likely.
 func logUniform(r *rand.Rand, lo, hi float64) float64 { return lo * math.Pow(hi/lo, r.Float64()) }
 
@@ -27,12 +30,13 @@ func logUniform(r *rand.Rand, lo, hi float64) float64 { return lo * math.Pow(hi/
 func (k *Knobs) pickLinks(seed uint64, fill bool) {
 	r := rand.New(rand.NewPCG(seed, linksStream))
 	k.Bandwidth, k.Queue = int64(logUniform(r, 1e6, 1e10)/8), int(logUniform(r, 256<<10, 64<<20))
-	roundTrip := time.Duration(logUniform(r, 100e3, 300e6))
+	roundTrip := time.Duration(logUniform(r, 100e3, float64(roundTripMax)))
 	if fill {
 		*k = fillKnobs(r, k, roundTrip)
 		return
 	}
 	k.Queue, k.Limits.PieceBytes = pick(r, k.Queue, k.Queue/64), pick(r, 128, 4<<10) // the values are small too
+	k.silentOutages = r.IntN(4) == 0
 	if r.IntN(2) == 0 {
 		return
 	}

@@ -81,6 +81,7 @@ func (w *world) endFaults() {
 	// Messages that are still in flight count as part of the fault phase.
 	w.runUntil(max(w.net.last, w.now+int64(100*time.Millisecond)), nil)
 	w.awaitRecovery()
+	w.awaitConnections()
 	w.faultsOver, w.clientsActive = true, true
 	w.checkHungLeader()
 	if partial {
@@ -97,6 +98,17 @@ func (w *world) endFaults() {
 	w.checkAddresses()
 	w.checkCatchUpEnds()
 	w.checkCaughtUp() // a node restarts if the version has risen beyond its build meanwhile
+}
+
+// awaitConnections runs for the time that L1 adds after a start: for the handshakes, and for a voter that stays silent.
+func (w *world) awaitConnections() {
+	wait := 8 * w.k.RoundTrip
+	absent := w.linksGone || slices.ContainsFunc(w.procs, func(p *proc) bool { return p.lost })
+	if w.k.silentOutages && absent {
+		wait = 3 * time.Second * 100 / 95 // by the slowest clock
+	}
+	w.clientsActive = false
+	w.runUntil(max(w.now, w.lastStart+int64(wait)), nil)
 }
 
 // linksOutrunClients reports whether a link carries more than the clients write. Only then can a node catch up under load.

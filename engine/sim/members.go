@@ -57,7 +57,9 @@ func (p *proc) introduce() {
 	again := false
 	for _, r := range p.reps {
 		if h := r.d.Memberships(); len(h[len(h)-1].Members) == 0 {
-			r.d.Introduce(r.o.newest().Members)
+			if p.findsOwnCluster() {
+				r.d.Introduce(r.o.newest().Members)
+			}
 			again = true
 		}
 	}

@@ -41,7 +41,7 @@ var faults = []fault{
 	{"power loss", 3, func(n *nemesis, p *proc) { p.crash(true); p.restartLater() }},
 	{"crash in a file operation", 4, (*nemesis).arm},
 	{"power loss of all", 1, (*nemesis).blackout},
-	{"orderly stop", 1, func(n *nemesis, p *proc) { p.restartCleanly() }},
+	{"orderly stop", 2, (*nemesis).retireSome},
 	{"partition", 4, (*nemesis).partition},
 	{"heal", 4, func(n *nemesis, _ *proc) { n.w.net.heal() }},
 	{"clogged link", 1, (*nemesis).clog},
@@ -257,7 +257,55 @@ func (n *nemesis) blackout(*proc) {
 	}
 }
 
-// restartCleanly shuts the process down cleanly and starts it again later.
+// retireSome stops p cleanly, and often further nodes at about the same time, as when a zone is drained.
+func (n *nemesis) retireSome(p *proc) {
+	w := n.w
+	share := pick(w.rng, 0, 30, 100)
+	for _, q := range w.procs {
+		if q == p || q.d != nil && w.percent(share) {
+			q.after(w.between(0, 4*w.k.Delay+w.k.Sync), func() {
+				if !n.over {
+					q.retire(q.restartAnyhow)
+				}
+			})
+		}
+	}
+}
+
+// retire lets the process transfer its leadership as Node.Close does, and then calls stop, unless it has ended otherwise.
+func (p *proc) retire(stop func()) {
+	w, d := p.w, p.d
+	if p.leads() {
+		w.counts["leaders retired"]++
+	}
+	if slices.ContainsFunc(w.procs, func(q *proc) bool { return q != p && q.retiring() }) {
+		w.counts["stops at the same time"]++
+	}
+	p.retiredRun = p.runID
+	p.spawn(func() {
+		hidden.In(d).Retire()
+		w.after(0, func() {
+			if p.d == d {
+				stop()
+			}
+		})
+	})
+	p.poke()
+}
+
+// restartAnyhow is like restartCleanly, but kills a process that cannot stop cleanly.
+func (p *proc) restartAnyhow() {
+	p.restartCleanly()
+	if p.d != nil {
+		p.crash(false)
+		p.restartLater()
+	}
+}
+
+// retiring reports whether the process has been told to stop.
+func (p *proc) retiring() bool { return p.d != nil && p.retiredRun == p.runID }
+
+// restartCleanly shuts the process down at once, as when retire has run out of time, and starts it again later.
 func (p *proc) restartCleanly() {
 	if p.d.Err() != nil {
 		return

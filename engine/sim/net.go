@@ -13,17 +13,18 @@ import (
 // or corrupt a frame, or replay it much later.
 type network struct {
 	w          *world
-	calm       bool            // disables random drops, duplicates, late delivery and corruption
-	cut        [][]bool        // cut[from-1][to-1] is true if that direction of the link is down
-	slow       []time.Duration // extra delay for each receiver, which simulates a clogged link
-	old        []packet        // past frames that are kept for replay; each holds a reference
-	idle       []*packet       // free list of delivered packets
-	handshakes [][]handshake   // indexed by [from-1][to-1]
-	pipes      [][]pipe.Pipe   // indexed by [from-1][to-1]
-	lastPiece  [][]int64       // the arrival time of the last piece, indexed likewise
-	traffic    *traffic        // nil unless the schedule fills the links
-	held       int             // number of frames that are being held back
-	last       int64           // latest arrival time of any frame or message in flight
+	calm       bool                          // disables random drops, duplicates, late delivery and corruption
+	cut        [][]bool                      // cut[from-1][to-1] is true if that direction of the link is down
+	slow       []time.Duration               // extra delay for each receiver, which simulates a clogged link
+	remote     map[wire.NodeID]time.Duration // extra round-trip time of all links of a node
+	old        []packet                      // past frames that are kept for replay; each holds a reference
+	idle       []*packet                     // free list of delivered packets
+	handshakes [][]handshake                 // indexed by [from-1][to-1]
+	pipes      [][]pipe.Pipe                 // indexed by [from-1][to-1]
+	lastPiece  [][]int64                     // the arrival time of the last piece, indexed likewise
+	traffic    *traffic                      // nil unless the schedule fills the links
+	held       int                           // number of frames that are being held back
+	last       int64                         // latest arrival time of any frame or message in flight
 }
 
 // packet is a frame in flight. It holds one reference to the frame.
@@ -50,6 +51,7 @@ func (n *network) heal() {
 		clear(row)
 	}
 	clear(n.slow)
+	n.remote = nil
 }
 
 // delay returns a random transit time for a frame or message.
@@ -63,6 +65,9 @@ func (n *network) delay() time.Duration {
 	}
 	return n.w.between(20*time.Microsecond, k.Delay)
 }
+
+// detour returns how much longer than usual the round trip between two nodes is.
+func (n *network) detour(a, b wire.NodeID) time.Duration { return max(n.remote[a], n.remote[b]) }
 
 // carry delivers a message to or from a client by calling arrive after a random delay.
 func (n *network) carry(arrive func()) {
@@ -140,7 +145,7 @@ func (n *network) damage(f *wire.Buffer) *wire.Buffer {
 }
 
 func (n *network) transmit(p packet) {
-	transit := time.Duration(max(p.leaves-n.w.now, 0)) + n.delay() + n.slow[p.to-1]
+	transit := time.Duration(max(p.leaves-n.w.now, 0)) + n.delay() + n.slow[p.to-1] + n.detour(p.from, p.to)/2
 	if p.heldFor != 0 {
 		transit = n.w.between(0, n.w.timeout()/2)
 	}
@@ -201,7 +206,7 @@ func (n *network) arrive(at *packet) {
 // directory or as a joining node. A real frame would have been lost with the previous process's connection.
 func (n *network) accepts(to *proc, from wire.NodeID) bool {
 	switch s, m := &to.lossState, &n.handshakes[from-1][to.id-1]; {
-	case to.joined() && (s.unaware || s.doomed || m.to != to.runID):
+	case to.joined() && (s.unaware || s.doomed || m.to != to.runID || !m.ok):
 		return n.connected(n.w.proc(from), to)
 	case s.unaware:
 		// A rolled-back node accepts the frame. An initial member that bootstrapped again rejects peers that have data.

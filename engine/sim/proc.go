@@ -43,13 +43,16 @@ type proc struct {
 	history    nodeHistory
 	earlier    []earlierDir // snapshots of the volume that have yet to return
 	volume     *earlierDir  // the node's volume while it runs without it, or nil
+	retiredRun int          // the runID of the last process that was told to stop
 	restarts   int          // see retryUnattended
 	unaided    bool         // it must recover by itself
 	refusal    error        // why the process has last refused a peer, or nil
 	disowned   bool         // a peer knows another directory of the node, or has another UUID and was refused
 	rollback   rollback
-	startedAt  int64  // by wallClock
-	afterWrite func() // a fault that waits for the process's next write to its log, or nil
+	outOfReach nodeSet // see noteOutages
+	hindered   nodeSet // likewise
+	startedAt  int64   // by wallClock
+	afterWrite func()  // a fault that waits for the process's next write to its log, or nil
 
 	pausedUntil      int64
 	stalledUntil     int64 // the disk completes no operation before this time
@@ -177,10 +180,13 @@ func (p *proc) start(bootstrap bool) {
 	bootstrap = bootstrap || p.bootstraps
 	p.runID++
 	p.history.starts++
+	w.lastStart = w.now
 	p.startedAt = p.wallClock()
 	p.afterWrite = nil
 	p.refusal = nil
 	p.disowned = false
+	p.outOfReach = 0
+	p.hindered = 0
 	p.due = [stages]bool{}
 	p.lossState.recovering = 0
 	p.resume()
@@ -620,6 +626,7 @@ func (p *proc) stop() {
 	p.fs.dead, p.port.dead = true, true
 	p.runID++
 	p.d, p.handler = nil, nil
+	p.announceExit()
 	injected := p.disk.injected         // a background sync may have failed unnoticed
 	if errors.Is(err, vfs.ErrCrashed) { // a store's last commit can arm a crash
 		p.powerLoss()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/wire"
 )
 
 // This file lets earlier directories of a node return (docs/reference/faults.md F21): a snapshot of its volume, or the
@@ -150,6 +151,7 @@ func (n *nemesis) accompany(p *proc) {
 	w := n.w
 	n.soon(2)
 	if !p.hasUnfinishedWrite(p.disk.mem) && !w.chance(16) {
+		n.leaveDistantWitness(p)
 		return
 	}
 	absence := w.tornTailWait()*3/2 + 100*time.Millisecond
@@ -171,6 +173,27 @@ func (n *nemesis) accompany(p *proc) {
 	}
 	w.net.heal()
 	n.prolong(absence)
+}
+
+// leaveDistantWitness sometimes moves one of p's peers far away, and restarts the others, which forget the votes that they
+// have seen.
+func (n *nemesis) leaveDistantWitness(p *proc) {
+	w := n.w
+	far := w.anyProc()
+	if far == p || !w.chance(2) {
+		return
+	}
+	w.counts["distant witnesses"]++
+	w.net.heal()
+	trip := w.between(0, roundTripMax-w.k.RoundTrip)
+	w.net.remote = map[wire.NodeID]time.Duration{far.id: trip}
+	for _, q := range w.procs {
+		if q != p && q != far && q.d != nil {
+			q.crash(false)
+			q.restartWithin(0)
+		}
+	}
+	n.prolong(4 * trip)
 }
 
 // startWithoutVolumes restarts p, and sometimes further nodes, on empty directories, as a bad deployment would. Their

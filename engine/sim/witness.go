@@ -13,8 +13,8 @@ import (
 // survive a loss that the node cannot see on its own disk. It never asks the engine for its opinion.
 //
 // A witness is a peer that has seen a later state of a rolled-back node: a later start, incarnation or vote. If one
-// answers in time, the node must recover before it votes. If the node votes although none has, the schedule has left
-// what is promised, and ends there.
+// runs and can be reached, the node must recover before it votes, however long the answer takes. If the node votes
+// although there is none, the schedule has left what is promised, and ends there.
 
 // sighting is what a node has seen of a peer since it last lost data.
 type sighting struct {
@@ -41,15 +41,18 @@ type rollback struct {
 type answers struct {
 	request   uint64 // the number of its startup check
 	witnesses map[wire.NodeID]witnessRun
-	warnedBy  wire.NodeID // a witness that has answered in time, or 0
-	learned   bool        // values have arrived, which may extend the log beyond a witness's vote
+	joining   bool        // the directory is from before the node's addition was in force
+	warnedBy  wire.NodeID // a witness whose answer has arrived before the replica could act, or 0
+	answered  nodeSet     // the peers whose answers to the startup check have arrived
+	leaders   nodeSet     // the peers whose heartbeats or proposals have arrived
+	learned   wire.Slot   // the chosen values that have arrived may extend the log up to this slot
 	recovery  nodeSet     // the nodes with all their data that have answered its recovery
 }
 
 // witnessRun is a process that has seen a later incarnation or vote of a replica.
 type witnessRun struct {
-	runID    int
-	onlyVote bool
+	runID int
+	vote  wire.Slot // the slot of that vote; wire.SlotMax for an incarnation, which no learned value hides
 }
 
 // watch is called at each of p's polls in which it is connected to q.
@@ -113,15 +116,17 @@ func (p *proc) findWitnesses() {
 	for i, r := range p.reps {
 		r.answers.witnesses = map[wire.NodeID]witnessRun{}
 		own := &p.disk.known[i]
+		added := func(m wire.Membership) bool { return m.Has(p.id) && m.From <= own.last() }
+		r.answers.joining = p.joined() && !slices.ContainsFunc(r.o.configs, added)
 		for _, q := range p.w.procs {
 			if q == p || q.d == nil {
 				continue
 			}
 			incarnation := q.disk.known[i].incarnationMap.of(p.id)
 			if incarnation>>32 > own.incarnationMap.of(p.id)>>32 {
-				r.answers.witnesses[q.id] = witnessRun{runID: q.runID}
+				r.answers.witnesses[q.id] = witnessRun{runID: q.runID, vote: wire.SlotMax}
 			} else if incarnation == 0 && q.reps[i].votesSeen[p.id] > own.last() {
-				r.answers.witnesses[q.id] = witnessRun{runID: q.runID, onlyVote: true}
+				r.answers.witnesses[q.id] = witnessRun{runID: q.runID, vote: q.reps[i].votesSeen[p.id]}
 			}
 		}
 	}
@@ -132,11 +137,8 @@ func (p *proc) noteHandshake(q *proc, dialed bool) {
 	if !p.lossState.rolledBack || q.duplicate {
 		return
 	}
-	// Further starts may raise the start count beyond the one that a witness has seen.
 	p.rollback.firstAnswered = cmp.Or(p.rollback.firstAnswered, p.runID)
-	counts := dialed && p.rollback.sameLine && p.rollback.firstAnswered == p.runID
-	remembers := p.rollback.seenBy.has(q.id) && q.sawStartAfter(p, p.rollback.to)
-	if counts && remembers && p.knowsVoter(q) {
+	if dialed && p.startWitnessedBy(q) {
 		for _, r := range p.reps {
 			r.answers.warnedBy = q.id
 		}
@@ -151,8 +153,12 @@ func (r *replica) noteArrival(q *proc, kind wire.Kind, f *wire.Buffer) {
 		return m
 	}
 	switch kind {
-	case wire.KindAccept, wire.KindLearn, wire.KindSnapChunk, wire.KindPiece, wire.KindHeld:
-		a.learned = true
+	case wire.KindAccept, wire.KindHeartbeat:
+		a.leaders = a.leaders.with(q.id)
+	case wire.KindLearn:
+		a.learned = max(a.learned, decode().Slot)
+	case wire.KindSnapChunk, wire.KindPiece, wire.KindHeld:
+		a.learned = max(a.learned, wire.Slot(len(r.o.slots)))
 	case wire.KindAccepted:
 		if len(q.earlier) > 0 && p.w.k.Mode == paxos.ModeMulti && p.w.keepsMembers() {
 			r.votesSeen[q.id] = max(r.votesSeen[q.id], decode().Slot)
@@ -161,15 +167,78 @@ func (r *replica) noteArrival(q *proc, kind wire.Kind, f *wire.Buffer) {
 		m := decode()
 		r.noteRecoveryReply(q, &m)
 	case wire.KindSeen:
-		witness, ok := a.witnesses[q.id]
-		if !ok || witness.runID != q.runID || witness.onlyVote && a.learned {
+		if decode().Round != a.request {
 			return
 		}
-		inTime := p.uptime() < time.Duration(p.w.k.ElectionTicks/2-1)*p.w.k.Tick && p.pausedUntil <= p.w.now
-		if inTime && decode().Round == a.request {
+		a.answered = a.answered.with(q.id)
+		// The manual promises this wait even for a witness that was out of reach.
+		early := p.uptime() < time.Duration(p.w.k.ElectionTicks/2-1)*p.w.k.Tick && p.pausedUntil <= p.w.now
+		if early && r.witnessedBy(q) {
 			a.warnedBy = q.id
 		}
 	}
+}
+
+// startWitnessedBy reports whether q remembers a later start of p than p's directory does.
+func (p *proc) startWitnessedBy(q *proc) bool {
+	// Further starts may raise the start count beyond the one that a witness has seen.
+	counts := p.rollback.sameLine && cmp.Or(p.rollback.firstAnswered, p.runID) == p.runID
+	remembers := p.rollback.seenBy.has(q.id) && q.sawStartAfter(p, p.rollback.to)
+	return counts && remembers && p.knowsVoter(q)
+}
+
+// witnessedBy reports whether q's process has seen an incarnation or a vote that the replica still lacks.
+func (r *replica) witnessedBy(q *proc) bool {
+	witness, ok := r.answers.witnesses[q.id]
+	return ok && witness.runID == q.runID && witness.vote > r.answers.learned
+}
+
+// noteOutages records the peers with which a process that has lost data could not have exchanged frames at some moment,
+// and those that another fault has hindered.
+func (w *world) noteOutages() {
+	for _, p := range w.procs {
+		if p.d == nil || !p.lossState.lostData {
+			continue
+		}
+		for _, q := range w.procs {
+			addressed := q.d != nil && p.port.dials(q.id, q.addr) && q.port.dials(p.id, p.addr)
+			if !addressed || !p.reachesBothWays(q) {
+				p.outOfReach = p.outOfReach.with(q.id)
+			}
+			damaged := q.lossState.lostData || q.lossState.recovering != 0
+			if damaged || p.isDelayed() || q.isDelayed() {
+				p.hindered = p.hindered.with(q.id)
+			}
+		}
+	}
+}
+
+// isDelayed reports whether a fault holds up the node's process, disk or links.
+func (p *proc) isDelayed() bool {
+	n := &p.w.net
+	stuck := max(p.pausedUntil, p.stalledUntil, p.hungUntil) > p.w.now
+	short := p.disk.fullFor+p.disk.filesFor > 0
+	return stuck || short || p.slow+n.slow[p.id-1]+n.remote[p.id] > 0
+}
+
+// mustAwait reports whether q is a witness that the replica could have asked ever since its start.
+func (r *replica) mustAwait(q *proc) bool {
+	p, k := r.p, &r.p.w.k
+	peers := q != p && p.knowsVoter(q) && !r.answers.joining
+	if !peers || p.outOfReach.has(q.id) {
+		return false
+	}
+	blocked := (k.DroppedKinds|k.HeldKinds)&(1<<wire.KindBack|1<<wire.KindSeen) != 0
+	return p.startWitnessedBy(q) || r.witnessedBy(q) && !blocked
+}
+
+// quorumRunsWithout reports whether a leader and a quorum have answered the replica, not counting the given witness.
+func (r *replica) quorumRunsWithout(witness *proc) bool {
+	others := r.answers.answered &^ nodeSet(0).with(witness.id)
+	return others&r.answers.leaders != 0 && slices.ContainsFunc(r.o.configs, func(m wire.Membership) bool {
+		_, accept := r.o.sizes(&m)
+		return m.Has(witness.id) && others.voters(&m) >= accept
+	})
 }
 
 // keepsMembers reports whether the members stay the same during the fault phase.
@@ -214,7 +283,18 @@ func (r *replica) judgeRollback(act string) {
 		p.w.fail("S15", p.id, 0, "%s on an earlier directory, although node %d has seen its later state and has answered",
 			act, by)
 	}
-	p.w.leavePromises("rollbacks that no witness answered")
+	for _, q := range p.w.procs {
+		if !r.mustAwait(q) {
+			continue
+		}
+		if r.quorumRunsWithout(q) {
+			p.w.leavePromises("rollbacks beside a leader whose quorum has no witness")
+			return
+		}
+		p.w.fail("S15", p.id, 0, "%s on an earlier directory, although node %d has seen its later state and can be reached",
+			act, q.id)
+	}
+	p.w.leavePromises("rollbacks without a witness in reach")
 }
 
 // judgeRecovery is called when the replica ends a recovery. If that was only from an unfinished write or a reboot, the
@@ -229,9 +309,17 @@ func (r *replica) judgeRecovery() {
 		return
 	}
 	r.judgeRollback("votes again without a recovery quorum")
-	if s.lostUnsynced && r.o.hasVoter(p.id) {
+	if s.lostUnsynced && r.o.hasVoter(p.id) && !r.couldRecover() {
 		p.w.leavePromises("unsynced votes lost beside absent members")
 	}
+}
+
+// couldRecover reports whether a recovery quorum has been intact, prompt and within reach ever since the replica's start.
+func (r *replica) couldRecover() bool {
+	p, k := r.p, &r.p.w.k
+	able := ^(p.outOfReach | p.hindered).with(p.id)
+	lacksQuorum := func(m wire.Membership) bool { return !r.o.isRecoveryQuorum(able, &m) }
+	return k.DroppedKinds|k.HeldKinds == 0 && !slices.ContainsFunc(r.o.configs, lacksQuorum)
 }
 
 // isRecoveryQuorum reports whether the peers of a node include a member of every quorum of m.

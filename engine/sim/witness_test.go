@@ -6,17 +6,19 @@ import (
 
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/wire"
 )
 
 // calmWorld runs three unattended nodes for a second without faults.
-func calmWorld(t *testing.T) *world { return calmWorldWith(t, always) }
+func calmWorld(t *testing.T) *world { return calmWorldWith(t, func(*Knobs) {}) }
 
-func calmWorldWith(t *testing.T, fsync wal.Policy) *world {
+func calmWorldWith(t *testing.T, adjust func(*Knobs)) *world {
 	w := newWorld(Options{Seed: 1, Nodes: 3, Knobs: func(k *Knobs) {
 		k.Mode, k.Learn, k.Quorums = paxos.ModeMulti, paxos.LearnOne, paxos.Quorums{}
 		k.Standing, k.unattended = true, true
 		k.Changes = false
-		k.Fsync = fsync
+		k.Fsync = always
+		adjust(k)
 	}})
 	startCalmly(t, w)
 	return w
@@ -71,10 +73,38 @@ func TestRevertedLeaderHasWitnesses(t *testing.T) {
 	}
 }
 
+// TestDistantWitnessIsAwaited reverts a leader with the default timeouts, beside a near follower that has missed its votes.
+// The two form a quorum long before the only witness has connected.
+func TestDistantWitnessIsAwaited(t *testing.T) {
+	for _, trip := range []time.Duration{40 * time.Millisecond, 150 * time.Millisecond, 300 * time.Millisecond} {
+		w := calmWorldWith(t, func(k *Knobs) {
+			k.Tick = 10 * time.Millisecond
+			k.ElectionTicks = 30
+			k.Lease = 0
+		})
+		w.runUntil(w.now+int64(time.Second), nil)
+		p := w.leaderOf(w.oracles[0])
+		near, far := w.procs[p.id%3], w.procs[(p.id+1)%3]
+		near.crash(false)
+		p.earlier = append(p.earlier, p.snapshotVolume())
+		w.runUntil(w.now+int64(time.Second), nil)
+		p.crash(false)
+		w.runUntil(w.now+int64(time.Second), nil)
+		p.returnTo(p.earlier[0])
+		w.net.remote = map[wire.NodeID]time.Duration{far.id: trip}
+		near.start(false)
+		p.start(false)
+		recovered := func() bool { return w.counts["damaged logs healed"] > 0 }
+		if violation := w.violated(func() { w.runUntil(w.now+int64(10*time.Second), recovered) }); !recovered() {
+			t.Errorf("with a round trip of %v, the leader has not recovered its votes; violation: %q", trip, violation)
+		}
+	}
+}
+
 // TestUnsyncedVotesHaveNoWitnesses checks that a leader with relaxed fsync names no votes. A reboot may lose them, and a
 // witness would then make it wait for every member that is down.
 func TestUnsyncedVotesHaveNoWitnesses(t *testing.T) {
-	w := calmWorldWith(t, wal.Policy{Mode: wal.Never})
+	w := calmWorldWith(t, func(k *Knobs) { k.Fsync = wal.Policy{Mode: wal.Never} })
 	p := w.leaderOf(w.oracles[0])
 	p.earlier = append(p.earlier, p.snapshotVolume())
 	w.runUntil(w.now+int64(time.Second), nil)

@@ -102,12 +102,13 @@ type world struct {
 	pairs         Pairs
 	features      feature // the features that were in use at sampledAt
 	sampledAt     int64
-	clientsActive bool // whether clients start new operations
-	linksGone     bool // some links stay down after the fault phase
-	faultsOver    bool // the fault phase has ended and its in-flight frames have arrived
-	unsurvivable  bool // more data has been destroyed than the cluster can recover (see beyond.go)
-	unpromised    bool // see leavePromises
-	learnFrames   int  // number of Learn frames sent to nodes with a working disk
+	lastStart     int64 // when a process was last started
+	clientsActive bool  // whether clients start new operations
+	linksGone     bool  // some links stay down after the fault phase
+	faultsOver    bool  // the fault phase has ended and its in-flight frames have arrived
+	unsurvivable  bool  // more data has been destroyed than the cluster can recover (see beyond.go)
+	unpromised    bool  // see leavePromises
+	learnFrames   int   // number of Learn frames sent to nodes with a working disk
 }
 
 // Run runs the schedule for o.Seed until it ends or violates a property.
@@ -311,8 +312,11 @@ func (w *world) chaos() {
 	n := &w.nemesis
 	n.prolong(w.k.Chaos)
 	n.plannedEnd = n.end
-	for w.now < n.end {
-		w.runUntil(n.end, nil)
+	for w.now < n.end || slices.ContainsFunc(w.procs, (*proc).retiring) {
+		w.runUntil(max(n.end, w.now+int64(w.k.Tick)), nil)
+		if w.now > n.end+int64(time.Minute) {
+			w.fail("L6", 0, 0, "a node does not finish its clean stop: %s", w.roles())
+		}
 	}
 }
 
@@ -345,6 +349,7 @@ func (w *world) runUntil(end int64, done func() bool) bool {
 			panic(endOfPromises{})
 		}
 		w.checkLeases()
+		w.noteOutages()
 	}
 }
 
