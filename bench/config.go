@@ -18,6 +18,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/proxy"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/bench/timeouts"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -38,8 +39,8 @@ const GeneratorsMax = 64
 // Own is the name of this project's engine in Config.System.
 const Own = "paxbench"
 
-// drainDefault is longer than the client's timeout, so that every operation gets an outcome.
-const drainDefault = 15 * time.Second
+// drainMargin is how much longer than the client's timeout the drain lasts, so that every operation gets an outcome.
+const drainMargin = 5 * time.Second
 
 // Config describes a run. DefaultConfig returns the settings that `paxbench run` uses without arguments.
 type Config struct {
@@ -196,8 +197,11 @@ func (c *Config) fillDefaults() {
 	if c.foreign() {
 		c.Load.API = load.APICall
 	}
-	c.Load.Drain = cmp.Or(c.Load.Drain, drainDefault)
+	c.Load.Drain = cmp.Or(c.Load.Drain, max(c.timeout(), timeouts.Default)+drainMargin)
 }
+
+// timeout returns how long a client waits for the outcome of an operation.
+func (c *Config) timeout() time.Duration { return timeouts.For(c.Recorded()) }
 
 // LinkInflight returns the Load.Inflight with which a closed loop keeps a link of Network full. A usual number of large
 // values would take minutes to cross it, and time out. LinkInflight returns 0 for an open loop, an unlimited

@@ -50,7 +50,7 @@ func (c Config) subject() (*runner.Config, runner.Subject) {
 		Generators: c.Generators, Faults: c.Faults, Hosts: c.Hosts, LoadHosts: c.LoadHosts, SSH: c.SSH,
 		HostDir: c.HostDir, Filter: c.filters(), Binary: c.Binary, DataDir: c.DataDir, KeepData: c.KeepData,
 		Syncs: c.foreign() || c.Engine.Fsync != "never", AllowMemory: c.AllowMemory, NoProbe: c.NoProbe,
-		QuietHosts: c.QuietHosts, Network: c.Network, SyncTime: c.SyncTime, CPULimit: c.CPULimit,
+		QuietHosts: c.QuietHosts, Network: c.Network, SyncTime: c.SyncTime, CPULimit: c.CPULimit, Timeout: c.timeout(),
 		Stop: c.Stop, Enough: c.Enough, Log: c.log, Debug: c.debug, Progress: c.Progress, Probe: c.probe,
 	}
 	oc := &own.Config{

@@ -49,6 +49,14 @@ func (c *Config) settings() setting.Table {
 			Range:      setting.Between(1, 1<<22, "give the number of operations in flight per client"),
 			NoLockstep: true,
 			Usage:      "operations in flight per client; exact in a closed loop, and a maximum in an open loop"},
+		{Name: "timeout", Value: &c.Load.Patience, Record: "extra.timeout",
+			Range:      setting.Between(0, time.Hour, "give how long a client waits, as in 2s, or 0s for the default"),
+			NoLockstep: true,
+			Ignored: setting.When(func(setting.Flags) bool { return c.Load.Patience > 0 && c.timeout() != c.Load.Patience },
+				"--system-option timeout overrides it"),
+			Usage: "how long a client waits for an answer; with --rate, an operation that has waited this long to be sent " +
+				"is dropped. With 0s none is dropped, and clients wait for 10s, or about 1s if another system runs under " +
+				"faults. All sides of a sweep or comparison get the same"},
 		{Name: "workload", Value: &c.Workload, Kind: "name", Suggest: load.YCSBNames,
 			Record: "extra.workload", UserOnly: true,
 			Usage: "the operations to send: ycsb-a to ycsb-f, or the path of your own program (see package bench/custom). " +

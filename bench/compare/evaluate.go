@@ -116,7 +116,7 @@ func Evaluate(s Sets, o Options) *Report {
 	r.Stages = s.stages(o.Threshold)
 	r.noteUnchecked(s)
 	if s.mixesPrograms() {
-		r.refuseMix()
+		r.refuse(mixedPrograms)
 		return r
 	}
 	r.noteUndecided()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/stats"
+	"github.com/paxbench/paxbench/internal/bench/timeouts"
 )
 
 // This file judges what the timings cannot show: runs that failed the load, failed operations, and objectives. Leaving
@@ -98,6 +99,10 @@ func (all attempts) failedOps(threshold float64, sliced bool) string {
 // conclude completes the verdict that Evaluate reached from the usable runs in s.
 func (r *Report) conclude(s Sets, all attempts, o Options, sliced bool) {
 	if r.Verdict == Violated {
+		return
+	}
+	if why := timeouts.Conflict(slices.Concat(all[0], all[1])); why != "" {
+		r.refuse(why)
 		return
 	}
 	gates := o.gates(all[0])

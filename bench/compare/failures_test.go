@@ -225,3 +225,18 @@ func TestRecordedStores(t *testing.T) {
 		}
 	}
 }
+
+// TestDifferentTimeouts checks that a side is not blamed for operations that only its own client gave up on.
+func TestDifferentTimeouts(t *testing.T) {
+	for timeout, want := range map[int64]string{1e9: Inconclusive, 1e10: Regression} {
+		s := drifting(1, 8, 0)
+		for _, r := range s.B {
+			r.Timeout = timeout
+			r.Throughput.Unknown = 100
+		}
+		r, err := Recorded(s.A, s.B, false, DefaultOptions())
+		if err != nil || r.Verdict != want || r.Cause == result.ByMachine {
+			t.Errorf("with %d ns: %s, cause %q: %q, %v", timeout, r.Verdict, r.Cause, r.Reasons, err)
+		}
+	}
+}

@@ -47,6 +47,7 @@ func pool(r *result.Result, all []bench.Slice) error {
 	r.Name = "slices"
 	r.Started = all[0].Run.Started
 	r.Config = all[0].Run.Config
+	r.Timeout = all[0].Run.Timeout
 	r.Env = all[0].Run.Env
 	return poolLatencies(r, all)
 }

@@ -59,14 +59,18 @@ func (s *Sets) mixesPrograms() bool {
 	return a != "" && b != "" && a != b
 }
 
-// refuseMix keeps the figures of such sides from deciding anything.
-func (r *Report) refuseMix() {
+const mixedPrograms = "the sides did different work: one program is of an older release, and makes its commands inside " +
+	"Apply; build both with this version of the module"
+
+// refuse keeps the figures of sides that are not comparable from deciding anything.
+func (r *Report) refuse(why string) {
 	for i := range r.Metrics {
 		r.Metrics[i].Gate = false
 	}
-	r.Verdict, r.Cause = Inconclusive, result.BySetup
-	r.reason("the sides did different work: one program is of an older release, and makes its commands inside Apply; " +
-		"build both with this version of the module")
+	r.Verdict = Inconclusive
+	r.Cause = result.BySetup
+	r.Reasons = []string{why}
+	r.Undecided = nil
 }
 
 // disturbed counts the pairs that the machine disturbed, or the runs if they are not paired.

@@ -9,6 +9,7 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/bench/timeouts"
 )
 
 // Page implements Record. Its first part is the table of the main figures.
@@ -29,7 +30,11 @@ func (r *SweepRecord) Page() *table.Page {
 	severalRounds := summariesOnly || len(r.Rows) > len(all)
 	r.addSetup(p)
 	r.saySafety(p, all)
-	addTables(p, all, severalRounds)
+	conflict := timeouts.Conflict(r.runs())
+	if conflict != "" {
+		p.Say("TIMEOUT", "%s", conflict)
+	}
+	addTables(p, all, severalRounds && conflict == "")
 	r.addSystems(p)
 	if severalRounds {
 		p.Setup = append(p.Setup, table.Line{Name: "baseline", Text: all[0].Name()})
@@ -40,6 +45,16 @@ func (r *SweepRecord) Page() *table.Page {
 		p.Say("NOTE", "each combination ran once, so a difference may be noise; --rounds 6 gives 95%% intervals")
 	}
 	return p
+}
+
+// runs returns the records that the rows have.
+func (r *SweepRecord) runs() (all []*result.Result) {
+	for _, row := range r.Rows {
+		if row.Run != nil {
+			all = append(all, row.Run)
+		}
+	}
+	return all
 }
 
 // addTables adds the tables that result.Metrics names, and the ratios to the baseline after the first of them.

@@ -20,12 +20,33 @@ func (r *Result) Overload(faults []Stall) []reason.Reason {
 		faults = append(slices.Clip(faults), Stall{int64(b.At), int64(b.At + b.For)})
 	}
 	growth, share := r.backlogGrowth(faults)
-	if growth <= max(0.1*c.Rate, 0.05*share*float64(r.Response.TotalCount())) {
+	tolerated := max(0.1*c.Rate, 0.05*share*float64(r.Response.TotalCount()))
+	if dropped := r.expiredOutside(faults); float64(dropped) > tolerated { // dropping keeps the backlog from growing
+		return []reason.Reason{reason.RateNotSustained.New("the rate was not sustained: %d operations could not be sent "+
+			"within the timeout, and no fault explains that; lower --rate or raise --inflight", dropped)}
+	}
+	if growth <= tolerated {
 		return nil
 	}
 	return []reason.Reason{reason.RateNotSustained.New("the rate was not sustained: when measurement ended, %d operations "+
 		"(%.1f s worth of the rate) were due but had no outcome, so latencies depend on the length of the run; lower --rate",
 		r.BacklogEnd, float64(r.BacklogEnd)/c.Rate)}
+}
+
+// expiredOutside returns the number of expired operations that are known not to have waited for a fault, or behind the
+// operations that it left in flight.
+func (r *Result) expiredOutside(faults []Stall) uint64 {
+	if len(faults) == 0 || r.Expired == 0 {
+		return r.Expired
+	}
+	if r.Heatmap == nil {
+		return 0
+	}
+	wait := int64(r.Config.Patience)
+	outside, _ := r.Heatmap.Phase(0, 0, func(due, _ int64) bool {
+		return !slices.ContainsFunc(faults, func(f Stall) bool { return due+wait >= f.Begin && due-wait < f.End })
+	})
+	return outside.Unsent
 }
 
 // backlogGrowth returns the final backlog, less its gain during the faults and the operations that were in flight after a

@@ -125,3 +125,16 @@ func TestUnsentCountInTheirPhase(t *testing.T) {
 		t.Errorf("expired operations were booked elsewhere: %+v", w)
 	}
 }
+
+// TestDroppingHidesNoOverload checks that a timeout, which bounds the backlog, does not make an unsustained rate valid.
+func TestDroppingHidesNoOverload(t *testing.T) {
+	const unsent = 1<<31 | 2 // the flags of a heatmap's cell
+	r := &load.Result{Config: load.Config{Rate: 1000, Patience: time.Second}, Response: load.NewHistogram(), Expired: 500,
+		Heatmap: &load.Heatmap{Width: 1e9, Cells: map[uint64]uint32{8<<32 | unsent: 500}}}
+	if r.Overload(nil) == nil || r.Overload([]load.Stall{{Begin: 1e9, End: 3e9}}) == nil {
+		t.Error("operations were dropped without a fault, but the rate counts as sustained")
+	}
+	if why := r.Overload([]load.Stall{{Begin: 7e9, End: 9e9}}); why != nil {
+		t.Errorf("the fault explains the drops: %v", why)
+	}
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/bench/timeouts"
 )
 
 //go:embed page.tmpl
@@ -123,6 +124,9 @@ func (p *page) add(runs []Run) error {
 	} else {
 		both := &table.Page{Name: "Results"}
 		both.Add("", "", compare(shown))
+		if why := timeouts.Conflict(results); why != "" {
+			both.Say("TIMEOUT", "%s", why)
+		}
 		differ := table.Table{Head: append([]string{"setting"}, names...), Rows: result.Differences(results...)}
 		both.Add("DIFFERENCES", "", differ)
 		if err := section(&p.Sections, both); err != nil {

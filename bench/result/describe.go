@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/internal/base/units"
@@ -61,6 +62,9 @@ func (r *Result) load() string {
 	clients := plural(uint64(c.Clients), "client")
 	if c.Generators > 1 {
 		api += fmt.Sprintf(", %d generators", c.Generators)
+	}
+	if r.Timeout > 0 {
+		api += ", timeout " + time.Duration(r.Timeout).String()
 	}
 	if c.Rate == 0 {
 		return fmt.Sprintf("closed loop, %s x %s in flight, %s", clients, Count(float64(c.Inflight)), api)

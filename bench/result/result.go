@@ -29,6 +29,9 @@ type Result struct {
 	// SeedText repeats a seed above 2^53, which many JSON tools round. Decoding restores Seed from it.
 	SeedText string `json:"seed_text,omitempty"`
 
+	// Timeout is how long a client waited for the outcome of an operation. It is 0 in old records.
+	Timeout int64 `json:"timeout_ns,omitempty"`
+
 	System *System    `json:"system,omitempty"` // the promises and settings of the system under test; nil in old records
 	Hosts  []env.Host `json:"hosts,omitempty"`  // nil if everything ran directly on this machine
 	// Program is the source of the user's own node program or adapter. It is nil if the run used neither, and in old

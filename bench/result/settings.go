@@ -36,7 +36,7 @@ func (c *Config) otherSettings() (flags []string) {
 		}
 		switch {
 		case value == usualSettings[name], name == "hosts", name == "workload", name == "regions", name == "clients_at",
-			strings.HasPrefix(name, "link_"): // see Title and Network
+			name == "timeout", strings.HasPrefix(name, "link_"): // see Title, load and Network
 		case name == "encrypt":
 			flags = append(flags, "encrypted with TLS")
 		case name == "program":

@@ -2,6 +2,7 @@ package foreign
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/gob"
 	"encoding/json"
@@ -14,6 +15,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/system"
+	"github.com/paxbench/paxbench/internal/bench/timeouts"
 )
 
 // generator is the runner.Generator of an adapter process. It is the only one that uses its share of the keys, so it
@@ -187,22 +189,11 @@ func (g *generator) fill(ctx context.Context) error {
 	})
 }
 
-// timeout returns how long a client waits for the outcome of an operation.
-//
-// Some systems never answer a request that was in flight when the leader failed. Such requests hold the load's slots
-// until they time out, so a long timeout would hide a fast recovery. A run with faults therefore allows little more
-// than the time for which requests may queue in a slow system.
+// timeout returns how long a client waits for the outcome of an operation. Only an older paxbench leaves s.Timeout at 0.
 func (s *generatorSpec) timeout(l load.Config) time.Duration {
-	const longest = 10 * time.Second
-	switch {
-	case s.Timeout > 0:
-		return s.Timeout
-	case l.Patience > 0:
-		return l.Patience
-	case !s.Faults:
-		return longest
-	case l.Rate > 0:
-		return time.Second
+	usual := timeouts.Default
+	if s.Faults {
+		usual = timeouts.UnderFaults(l.Rate, l.Clients*l.Inflight)
 	}
-	return min(500*time.Millisecond+time.Duration(l.Clients*l.Inflight)*time.Millisecond, longest)
+	return cmp.Or(s.Timeout, l.Patience, usual)
 }

@@ -50,7 +50,7 @@ type Setup struct {
 type generatorSpec struct {
 	System       string
 	Cluster      system.Cluster
-	Timeout      time.Duration // the option timeout, or 0
+	Timeout      time.Duration // see the method timeout
 	Faults       bool          // the run has faults
 	Witnesses    bool          // see generator.witness
 	Linearizable bool          // see system.Description

@@ -23,7 +23,8 @@ func (s *subject) Report(out *result.Result) {
 	out.System = &result.System{
 		Name: s.cluster.question.System, Version: d.Version, Durable: d.Durable && !c.Running,
 		DurabilityUnknown: c.Running, Linearizable: d.Linearizable && !c.StaleReads,
-		Settings: append(slices.Clip(d.Settings), "request timeout: "+s.spec.timeout(s.run.Load).String()),
+		Settings: append(slices.Clip(d.Settings), "request timeout: "+s.run.Timeout.String(),
+			"retries: only those of the client library"),
 	}
 	if c.ToLeader() {
 		out.System.Settings = append(out.System.Settings, "routing: leader (each client follows the leader)")
@@ -35,6 +36,10 @@ func (s *subject) Report(out *result.Result) {
 	} else if !d.Durable {
 		runner.Note(out, "as configured, %s does not promise that an acknowledged write survives a power loss",
 			out.System.Name)
+	}
+	if out.Throughput.Failed+out.Throughput.Unknown > 0 {
+		runner.Note(out, "a call that fails is not repeated, whereas paxbench's own client resends until the timeout, so "+
+			"it leaves fewer operations unanswered in an equally long outage")
 	}
 	if s.spec.Witnesses {
 		runner.Note(out, "up to one write in %d went to a new key, so that later writes could not hide its loss",

@@ -218,7 +218,7 @@ func (s *subject) Durable() bool        { return s.description.Durable }
 
 func (s *subject) Connect(ctx context.Context) (_ runner.Clients, err error) {
 	q := &s.cluster.question
-	s.spec = generatorSpec{System: q.System, Cluster: q.Cluster, Timeout: q.Cluster.Duration(timeoutOption.Name),
+	s.spec = generatorSpec{System: q.System, Cluster: q.Cluster, Timeout: s.run.Timeout,
 		Faults: len(s.run.Faults) > 0, GiveUp: giveUpLimit, Linearizable: s.description.Linearizable,
 		Witnesses: slices.ContainsFunc(s.run.Faults, func(f fault.Fault) bool { return f.Kind == fault.PowerLoss })}
 	if mesh := s.cluster.mesh; mesh != nil && fault.NeedNetwork(s.run.Faults) { // so that faults can cut the clients off

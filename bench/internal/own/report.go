@@ -110,19 +110,17 @@ func (r *Subject) describe() *result.System {
 	if hidden.In(&c.Load).Duel {
 		silentNode = "each client stays at its node"
 	}
-	s := &result.System{
+	return &result.System{
 		Name: "paxbench", Durable: policy.Mode == wal.Always, Linearizable: c.Load.ReadMode != load.ReadStale,
 		Settings: []string{
 			"fsync: " + cmp.Or(c.Engine.Fsync, "always"),
 			"state: " + state,
 			"election timeout: " + election + "; none if the leader's connections close",
 			"client reconnect pause: 2 to 100 ms; " + silentNode,
+			"request timeout: " + c.Timeout.String(),
+			"retries: until the request timeout",
 		},
 	}
-	if c.Load.Patience > 0 {
-		s.Settings = append(s.Settings, "request timeout: "+c.Load.Patience.String())
-	}
-	return s
 }
 
 // Degraded implements runner.Degraded.

@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/internal/base/openfiles"
+	"github.com/paxbench/paxbench/internal/bench/timeouts"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -33,9 +34,7 @@ func dial(ctx context.Context, nodes admin.Nodes, routes map[int][]string, c loa
 		Cluster: nodes.Cluster, Addrs: nodes.Addrs, TLS: nodes.TLS, QueueBlocks: queueBlocks,
 		// The load builds its own blocks, and the library must not split them.
 		BlockBytes: wire.BlockBytesMax, BlockCommands: wire.BlockCommandsMax,
-	}
-	if c.Patience > 0 {
-		config.Timeout = c.Patience
+		Timeout: cmp.Or(c.Patience, timeouts.Default),
 	}
 	if c.API == load.APICall {
 		config.BlockCommands, config.Pipeline = c.BlockCommands, c.Blocks

@@ -23,6 +23,7 @@ func (r *Session) result() *result.Result {
 	out.Faults = observed
 	out.Name, out.Env, out.Limits, out.Cost, out.Hosts = c.Name, r.env, r.limits, w.cost, r.site.Report()
 	out.Link = w.link
+	out.Timeout = int64(c.Timeout)
 	out.Throttling = w.throttling
 	out.Cost.CPU = math.Round(out.Cost.CPU) // the record format requires whole nanoseconds
 	out.Env.StealNanos, out.Env.OthersNanos, out.Env.ThrottledNanos = int64(w.span.Stolen), int64(r.others()),

@@ -74,6 +74,7 @@ func (r *Session) AssessedSlice(ctx context.Context, l load.Config, limits load.
 	out := result.New(loaded, limits)
 	out.Link = r.window.link
 	out.Cost = cost
+	out.Timeout = int64(r.config.Timeout)
 	out.Validity.Add(out.Contradictions()...)
 	out.Throttling = r.site.Throttling(ctx)
 	r.assessCPU(out)

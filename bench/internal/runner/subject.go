@@ -62,6 +62,7 @@ type Config struct {
 	Network    proxy.Network // if it is shaped, Subject.Nodes must be a fault.Proxied with a mesh
 	SyncTime   time.Duration
 	CPULimit   float64
+	Timeout    time.Duration // how long a client waits for the outcome of an operation
 
 	Hosts, LoadHosts, SSH []string
 	HostDir               string

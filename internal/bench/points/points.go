@@ -8,7 +8,9 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
+	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/base/setting"
+	"github.com/paxbench/paxbench/internal/bench/timeouts"
 )
 
 // A Builder builds points. The command supplies it, because only the command can parse flags.
@@ -18,8 +20,26 @@ type Builder struct {
 }
 
 // Combine returns a point for every combination of the axes in every round. The points of a round share their seed,
-// which is seed in the first round, unless an axis sets it. Combine returns an error if any combination is invalid.
+// which is seed in the first round, unless an axis sets it. All points share their timeout. Combine returns an error if
+// any combination is invalid.
 func (b Builder) Combine(axes []experiment.Axis, rounds int, seed uint64) ([]experiment.Point, error) {
+	all, err := b.combine(axes, rounds, seed)
+	if err != nil {
+		return nil, err
+	}
+	var sides []result.Config
+	for _, p := range all {
+		sides = append(sides, p.Config.Recorded())
+	}
+	timeout, err := timeouts.Shared(sides)
+	if err != nil || timeout == 0 {
+		return all, err
+	}
+	return b.combine(axes, rounds, seed, "--timeout="+timeout.String())
+}
+
+// combine gives the flags in shared to every point.
+func (b Builder) combine(axes []experiment.Axis, rounds int, seed uint64, shared ...string) ([]experiment.Point, error) {
 	all, err := experiment.Combine(axes, rounds)
 	if err != nil {
 		return nil, fmt.Errorf("--vary: %w", err)
@@ -33,7 +53,7 @@ func (b Builder) Combine(axes []experiment.Axis, rounds int, seed uint64) ([]exp
 				flags = append(flags, "--"+s.Name+"="+s.Value)
 			}
 		}
-		if err := b.Set(p, flags); err != nil {
+		if err := b.Set(p, append(flags, shared...)); err != nil {
 			return nil, fmt.Errorf("--vary, at %s: %w", p, err)
 		}
 	}

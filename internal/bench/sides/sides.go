@@ -22,6 +22,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/base/child"
+	"github.com/paxbench/paxbench/internal/bench/timeouts"
 )
 
 // A Side describes how to run side A or side B.
@@ -111,7 +112,8 @@ func (p *Plan) extend(shortfall float64, sliced bool) (longer bool) {
 // sides start with an empty store. Otherwise one would insert keys while the other overwrote them, which is different
 // work. It returns notes for the report.
 func (p *Plan) matchStores() []string {
-	old := [2]bool{p.Sides[0].lacksFill(p.Env), p.Sides[1].lacksFill(p.Env)}
+	const never = "--fill=" + bench.FillNever
+	old := [2]bool{p.Sides[0].lacks(p.Env, never), p.Sides[1].lacks(p.Env, never)}
 	if old[0] == old[1] {
 		return nil
 	}
@@ -124,7 +126,6 @@ func (p *Plan) matchStores() []string {
 	if s.Settings.Fill == bench.FillAlways {
 		return []string{why + "only that side started on an empty one, which can look like a change in the program"}
 	}
-	const never = "--fill=" + bench.FillNever
 	s.Args, s.Lockstep = append(s.Args, never), append(s.Lockstep, never)
 	if s.Sliced != nil {
 		s.Sliced = append(s.Sliced, never)
@@ -132,9 +133,38 @@ func (p *Plan) matchStores() []string {
 	return []string{why + "both sides started on an empty one"}
 }
 
-// lacksFill reports whether the side's binary runs but is too old to support --fill.
-func (s *Side) lacksFill(env []string) bool {
-	return s.Binary != cluster.SelfBinary && !s.accepts(env, "run", "--fill=never") && s.accepts(env, "run")
+// ShareTimeout gives both sides the same timeout. If a side's build has no --timeout, the other side gets its default.
+func (p *Plan) ShareTimeout() error {
+	settings := []result.Config{p.Sides[0].Settings.Recorded(), p.Sides[1].Settings.Recorded()}
+	timeout, err := timeouts.Shared(settings)
+	if err != nil || timeout == 0 {
+		return err
+	}
+	asked := p.Sides[0].Settings.Load.Patience+p.Sides[1].Settings.Load.Patience > 0
+	var settable []*Side
+	for i := range p.Sides {
+		switch s := &p.Sides[i]; {
+		case !s.lacks(p.Env, "--timeout=1s"):
+			settable = append(settable, s)
+		case asked:
+			return fmt.Errorf("--timeout: %s is too old to have this flag; leave it out", s.Program)
+		default:
+			timeout = timeouts.For(settings[i])
+		}
+	}
+	for _, s := range settable {
+		s.Settings.Load.Patience = timeout
+		s.Args = append(s.Args, "--timeout="+timeout.String())
+		if s.Sliced != nil {
+			s.Sliced = append(s.Sliced, "--timeout="+timeout.String())
+		}
+	}
+	return nil
+}
+
+// lacks reports whether the side's binary runs but is too old to support a flag of run.
+func (s *Side) lacks(env []string, flag string) bool {
+	return s.Binary != cluster.SelfBinary && !s.accepts(env, "run", flag) && s.accepts(env, "run")
 }
 
 // accepts reports whether the side's binary knows a command and its flags.

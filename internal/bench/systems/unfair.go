@@ -48,7 +48,12 @@ func (r *Record) Unfair() []table.Part {
 			"leader's connections close. A machine that dies closes none. The others' defaults suit slower networks."},
 		{ours, outages && p.RequestTimeout > 0, "Its client resends a write safely until the request timeout, so a " +
 			"short failover only delays the write. A write to another system is sent once, so more of them fail in " +
-			"an equally long outage."},
+			"an equally long outage. That holds even for a write that was refused for lack of a leader, which an " +
+			"application could safely repeat."},
+		{ours, outages, "Its client leaves a silent node after about 250 ms, and reconnects after 2 to 100 ms. The others " +
+			"reconnect after 100 ms, and their calls to a silent node wait for the timeout or a keep-alive."},
+		{ours, p.OwnClients, "The other systems' nodes are asked who leads once a second, and every 25 ms during an " +
+			"outage, which costs them CPU time."},
 		{ours, has("nats") && r.Systems["nats"] != nil && r.Systems["nats"].Durable,
 			"NATS syncs every write, for equal durability. That is not its own default."},
 		{ours, has(jvm), "A JVM may keep getting faster after the warm-up, and it is still cold in an outage run."},
@@ -57,6 +62,9 @@ func (r *Record) Unfair() []table.Part {
 		{theirs, p.OwnClients, "The adapters shorten the clients' reconnect pauses and, unless the routing setting " +
 			"says otherwise, send calls to the leader, as paxbench's client does. An application has to do that itself. " +
 			"Spreading the calls over all nodes may give more throughput."},
+		{theirs, outages && p.RequestTimeout > 0, "paxbench may give up before the request timeout: calls in one request " +
+			"share the first one's deadline, and its leader refuses a request that has queued for three quarters of its time."},
+		{theirs, has(jvm) && p.JVMWarmup > p.Warmup, "ZooKeeper gets a longer warm-up, except in outage runs."},
 		{theirs, reads && weakReads, "paxbench's reads are linearizable, which not every system promises."},
 		{theirs, shared, "The nodes share a disk, which may narrow the differences."},
 		{theirs, outages && p.Parallel > 1, "Outages that are measured in parallel compete for the cores, which " +

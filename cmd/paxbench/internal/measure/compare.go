@@ -94,7 +94,8 @@ usable runs must meet each --slo.
 Recorded sets are not paired, so they use the interval of the Mann-Whitney test. They may come from several hosts or
 containers of one type: the same system, CPU, number of cores, memory and kind of disk.
 
-All run flags apply to both sides, unless --a or --b overrides them.
+All run flags apply to both sides, unless --a or --b overrides them. Both always get the same --timeout. Records with
+different timeouts are inconclusive once an operation has reached the shorter one.
 
 Exit codes: 0 no regression detected, 1 side A crashed or did not start, 3 objective missed, 4 regression, 5 safety
 violated, 6 inconclusive, 130 interrupted.`,
@@ -319,6 +320,9 @@ func (a *app) compareRuns(c *compareConfig) error {
 	}
 	a.chooseSlices(c, both)
 	c.plan.Sides, c.plan.Env, c.plan.Seed = [2]sides.Side{both[0].Side, both[1].Side}, child.Env(a.Environ), c.seed()
+	if err := c.plan.ShareTimeout(); err != nil {
+		return cli.Usagef("%v", err)
+	}
 	return a.runPlan(c.experimentConfig, &c.plan)
 }
 
@@ -387,6 +391,9 @@ func (c *compareConfig) side(i int) (side, error) {
 	fs, settings, err := parseSettings(base, c.foreign, given...)
 	if err != nil {
 		return s, cli.Usagef("--%s '%s': %v; 'paxbench run --help' lists the flags", name, shown, err)
+	}
+	if settings.Load.Patience == 0 {
+		fs.Lookup("timeout").Changed = false // a file from --print-config sets it, and an older build would refuse it
 	}
 	s.Args, s.Settings = settingArgs(fs, "seed", "profile", "fault"), *settings
 	if i == 0 {

@@ -41,7 +41,7 @@ tls-key, tls-server-name, user and password-file.`,
   paxbench load --system etcd --targets 127.0.0.1:2379`,
 		Args: cli.NoArgs,
 	}
-	cli.Common(cmd, "targets cluster-id tls clean-up rate duration clients value-size reads slo rounds output format")
+	cli.Common(cmd, "targets cluster-id tls clean-up rate duration timeout clients value-size reads slo rounds output format")
 	fs, repeat := cmd.Flags(), &experiment.Repeat{Rounds: 1}
 	cli.Add(fs, loadTable(&c.Config), roundsTable(repeat), historyTable(&c.Config),
 		disturbedTable(&c.output), outputTable(&c.output, "the full record", runFormats))

@@ -76,11 +76,16 @@ Exit codes: 0 recovered, 3 not recovered, 5 safety violated, 6 the usual load wa
 			return nil, cli.Usagef("metastability: --%s is determined by the phases; use --peak, --before, --for and "+
 				"--after", follow[i])
 		}
+		if c.Load.Patience > 0 {
+			a.Ignore("timeout", "--patience sets it for this command")
+			c.Load.Patience = 0
+		}
 		c.seed()
 		return &p, nil
 	})
 	cli.HideFlags(fs, hostSettings...)
 	cli.HideFlags(fs, follow...)
+	cli.HideFlags(fs, "timeout")
 	cli.Lookup(fs, "arrival").Ignored = nil // the loop is always open
 	return cmd
 }

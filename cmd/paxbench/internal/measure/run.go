@@ -75,7 +75,7 @@ killed, the next run reports the data that it left in --data-dir and offers to r
   paxbench run --sm null --clients 1 --inflight 1 --slo 'p50<1ms'`,
 		Args: cli.NoArgs,
 	}
-	cli.Common(cmd, "system hosts nodes rate duration clients reads fsync fault slo rounds output format config")
+	cli.Common(cmd, "system hosts nodes rate duration timeout clients reads fsync fault slo rounds output format config")
 	fs, repeat := cmd.Flags(), &experiment.Repeat{Rounds: 1}
 	cli.Add(fs, roundsTable(repeat), runTable(&c.Config), historyTable(&c.Config), disturbedTable(&c.output),
 		outputTable(&c.output, "the full record", runFormats))

@@ -30,7 +30,7 @@ func newSweep(a *app) *cobra.Command {
 		Use:   "sweep --vary SETTING=V1,V2 ...",
 		Short: "Run every combination of several settings, and print a table",
 		Long: `sweep runs every combination of the settings given with --vary, and saves each run as a JSON record.
---vary accepts any setting of run. If the values contain commas, separate them with semicolons, as in
+--vary accepts any setting of run but --timeout. If the values contain commas, separate them with semicolons, as in
 'value-size=16;list:16,64'. The fault 'none' is a run without one. With --targets, sweep measures a running cluster
 as 'paxbench load' does, and varies the settings of the load. It then never reuses a record.
 
@@ -102,7 +102,7 @@ func canVary(s setting.Setting) bool { return s.Name == "seed" || !s.Local }
 
 func completeAxis(string) (axes []string) {
 	for _, s := range runTable(&bench.Config{}) {
-		if canVary(s) {
+		if canVary(s) && s.Name != "timeout" {
 			axes = append(axes, s.Name+"=")
 		}
 	}
@@ -120,6 +120,10 @@ func (c *sweepConfig) points() ([]experiment.Point, error) {
 	}
 	known, _, _ := parseFlags(nil, false)
 	for i, axis := range c.axes {
+		if axis.Name == "timeout" {
+			return nil, cli.Usagef("--vary timeout: it would decide whose operations count as answered; give one " +
+				"--timeout for all combinations")
+		}
 		if v := cli.Lookup(known, axis.Name); v == nil || !canVary(v.Setting) {
 			return nil, cli.Usagef("--vary %s: not a setting of %s%s", axis.Name, kind,
 				cli.DidYouMean(axis.Name, cli.SettingNames(known)))

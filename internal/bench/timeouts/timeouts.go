@@ -1,0 +1,96 @@
+// Package timeouts decides how long the clients of a run wait for an operation. Unanswered operations rank last, so a
+// run with a shorter timeout can get the worse verdict for the shorter outage.
+package timeouts
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/paxbench/paxbench/bench/result"
+)
+
+// Default is the timeout of every run that sets none, except for another system under faults.
+const Default = 10 * time.Second
+
+// UnderFaults returns the default for another system in a run with faults. inflight is the total over all clients.
+//
+// Some systems never answer a request that was in flight when the leader failed. Such requests hold the load's slots
+// until they time out, so a long timeout would hide a fast recovery. It therefore allows little more than the time for
+// which requests may queue in a slow system.
+func UnderFaults(rate float64, inflight int) time.Duration {
+	if rate > 0 {
+		return time.Second
+	}
+	return min(500*time.Millisecond+time.Duration(inflight)*time.Millisecond, Default)
+}
+
+// For returns the timeout of a run with these settings.
+func For(c result.Config) time.Duration { return cmp.Or(given(c), forFaults(c), Default) }
+
+// given returns the timeout that the user chose, or 0.
+func given(c result.Config) time.Duration {
+	for option := range strings.SplitSeq(c.Extra["system_option"], ",") {
+		value, isTimeout := strings.CutPrefix(option, "timeout=")
+		if d, err := time.ParseDuration(value); isTimeout && err == nil {
+			return d
+		}
+	}
+	d, _ := time.ParseDuration(c.Extra["timeout"])
+	return d
+}
+
+// forFaults returns 0 unless UnderFaults applies.
+func forFaults(c result.Config) time.Duration {
+	if c.System == "" || len(c.Faults) == 0 {
+		return 0
+	}
+	return UnderFaults(c.Rate, c.Clients*c.Inflight)
+}
+
+// Shared returns the --timeout that makes the sides of a sweep or comparison agree, or 0 if they need none. A timeout
+// that one side was given applies to all. It returns 0 if their system options alone ask for different ones.
+func Shared(sides []result.Config) (time.Duration, error) {
+	var all, chosen []time.Duration
+	var underFaults time.Duration
+	hasFlag := false
+	for _, c := range sides {
+		all = append(all, For(c))
+		if d := given(c); d > 0 && !slices.Contains(chosen, d) {
+			chosen = append(chosen, d)
+		}
+		underFaults = max(underFaults, forFaults(c))
+		hasFlag = hasFlag || c.Extra["timeout"] != ""
+	}
+	switch {
+	case len(chosen) > 1 && hasFlag:
+		return 0, fmt.Errorf("--timeout: the sides have %s and %s, which would decide whose operations count as "+
+			"answered; give one --timeout for all", chosen[0], chosen[1])
+	case len(chosen) > 1, len(slices.Compact(all)) == 1 && !hasFlag:
+		return 0, nil
+	case len(chosen) == 1:
+		return chosen[0], nil
+	}
+	return underFaults, nil
+}
+
+// Conflict says why the runs' timeouts make them incomparable. It returns "" if they are equal, or if every operation
+// was answered within the shortest. A client may give up early on an operation that would be late, so every unanswered
+// one counts as having reached its timeout.
+func Conflict(runs []*result.Result) string {
+	var all []time.Duration
+	var slowest time.Duration
+	for _, r := range runs {
+		all = append(all, cmp.Or(time.Duration(r.Timeout), For(r.Config)))
+		slowest = max(slowest, time.Duration(r.Ranked("response").Max))
+	}
+	slices.Sort(all)
+	all = slices.Compact(all)
+	if len(all) < 2 || slowest < all[0] {
+		return ""
+	}
+	return fmt.Sprintf("the runs are not comparable: they had timeouts of %s and %s, and some operations got no answer "+
+		"within %[1]s; record all with the same --timeout", all[0], all[len(all)-1])
+}
