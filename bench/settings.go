@@ -216,9 +216,9 @@ func (c *Config) settings() setting.Table {
 				"--system or --hosts do; not with --link-bandwidth or --link-rtt"},
 		{Name: "slo", Value: setting.Repeated(&c.SLOs, result.ParseSLO, nil), Kind: "slo", Record: "slos",
 			NoLockstep: true, NoSlices: true,
-			Usage: "objective to check, as in 'p99<5ms' or 'failed<1%' (repeatable); the metric is any percentile " +
-				"(p95, writes.p99.9), max, mean, ops_per_s, failed, unknown, unavailable, outage, recovered, or a figure " +
-				"of the JSON record (cost_per_op.cpu_ns). A missed objective exits with code 3"},
+			Usage: "objective to check, as in 'p99<5ms' or 'unanswered<1%' (repeatable); the metric is any percentile " +
+				"(p95, writes.p99.9), max, mean, ops_per_s, unanswered, failed, unknown, unavailable, outage, recovered, " +
+				"or a figure of the JSON record (cost_per_op.cpu_ns). A missed objective exits with code 3"},
 		{Name: "history-keys", Value: &c.Load.HistoryKeys, Record: "history_keys", Ignored: noKeys,
 			Usage: "number of keys whose operations are recorded and checked for linearizability; a value of at " +
 				"least --keys checks all keys. Only used with --sm kv"},

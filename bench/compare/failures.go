@@ -206,12 +206,14 @@ type Objective struct {
 	Undecided bool `json:"undecided,omitempty"`
 }
 
-// misses counts the runs that missed an objective. A miss is certain unless the machine disturbed that figure.
-func misses(runs []*result.Result, slo result.SLO) tally {
-	t := tally{runs: len(runs)}
+// misses counts the runs that missed an objective. A miss is certain unless the machine disturbed that figure. caveat
+// is the first result.SLO.Caveat of the other runs.
+func misses(runs []*result.Result, slo result.SLO) (t tally, caveat string) {
+	t = tally{runs: len(runs)}
 	for _, run := range runs {
 		checked := *run // Check overwrites the run's own objectives
 		if checked.Check([]result.SLO{slo}) {
+			caveat = cmp.Or(caveat, checked.SLOs[0].Caveat)
 			continue
 		}
 		t.bad++
@@ -220,12 +222,16 @@ func misses(runs []*result.Result, slo result.SLO) tally {
 			t.certain++
 		}
 	}
-	return t
+	return t, caveat
 }
 
 func (r *Report) checkObjectives(s Sets, slos []result.SLO) {
 	for _, slo := range slos {
-		a, b := misses(s.A, slo), misses(s.B, slo)
+		a, _ := misses(s.A, slo)
+		b, caveat := misses(s.B, slo)
+		if caveat != "" {
+			r.Notes = append(r.Notes, fmt.Sprintf("a run of B met %s, but %s", slo.Text, caveat))
+		}
 		o := Objective{Text: slo.Text, MetA: a.runs - a.bad, MetB: b.runs - b.bad, Met: 2*b.bad < b.runs}
 		why := fmt.Sprintf("B missed %s in %d of %d runs; the last of them measured %s", slo.Text, b.bad, b.runs, b.why)
 		switch {

@@ -85,6 +85,8 @@ func (r *RepeatRecord) Page() *table.Page {
 		for _, o := range run.SLOs {
 			if !o.Met {
 				p.Say("SLO", "MISSED: seed %d: %s, measured %s", run.Seed, o.Text, o.Shown())
+			} else if o.Caveat != "" {
+				p.Say("SLO", "met: seed %d: %s, measured %s", run.Seed, o.Text, o.Shown())
 			}
 		}
 		each.Add(slices.Concat([]string{fmt.Sprint(run.Seed)}, cells, []string{run.Safety.Short(), row.words()})...)

@@ -262,6 +262,8 @@ func (r *SweepRecord) sayNotes(p *table.Page, combinations []Summary, explained 
 		for _, o := range run.SLOs {
 			if !o.Met {
 				missed.addUnder(o.Text, name, "missed "+o.Text+", measured "+o.Shown())
+			} else if o.Caveat != "" {
+				missed.addUnder("met "+o.Text, name, "met "+o.Text+", measured "+o.Shown())
 			}
 		}
 		if slices.ContainsFunc(run.Faults, func(f result.Fault) bool { return run.NoFailover(&f) }) {

@@ -121,6 +121,9 @@ func TestUnsentCountInTheirPhase(t *testing.T) {
 	if w.During.Unsent != r.Throughput.Expired || during.P50 != result.NoAnswer || math.Abs(float64(during.Count-2000)) > 5 {
 		t.Errorf("during the fault: %+v, with %d of %d expired operations", during, w.During.Unsent, r.Throughput.Expired)
 	}
+	if f := r.Faults[0]; f.FailedDuring != w.During.Unsent || int64(f.EndedDuring) != during.Count {
+		t.Errorf("the failed share disagrees with the phase: %+v", f.FaultCost)
+	}
 	if w.During.Failed+w.Before.Unsent+w.After.Unsent != 0 {
 		t.Errorf("expired operations were booked elsewhere: %+v", w)
 	}

@@ -211,7 +211,7 @@ func objectives(shown, recorded *result.Result) (cases []junitCase) {
 		return cases
 	}
 	for _, o := range shown.SLOs {
-		c := junitCase{Name: o.Text}
+		c := junitCase{Name: o.Text, Output: o.Caveat}
 		switch {
 		case shown.Partial:
 			c.Skipped = &junitMessage{Message: "the run was interrupted"}

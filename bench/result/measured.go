@@ -126,6 +126,7 @@ func MeasureFaults(faults []Fault, l *load.Result) {
 			until = min(until, l.Intervals[k].Start) // that interval counts toward the next fault, and only once
 		}
 		f.count(l.Intervals, max(repaired, end), until)
+		f.countDuring()
 	}
 }
 

@@ -66,6 +66,9 @@ var metrics = []Metric{
 	{Name: "unknown", Key: "unknown", Label: "unknown", Table: mainTable, whole: ended, value: at("throughput.unknown")},
 
 	{Name: "pause_p99", Key: "pause_p99_ns", Label: "pauses in p99", Unit: Nanoseconds, value: pausesInP99},
+
+	{Name: "unanswered", Key: "unanswered", Label: "unanswered", Table: mainTable, whole: due,
+		value: func(r *Result) (float64, string) { return float64(r.Unanswered("response")), "" }},
 }
 
 // ofLatency completes the declaration of a metric that is named after a latency.
@@ -95,6 +98,9 @@ func counted(of func(*Cost) float64) source {
 func ended(r *Result) int64 {
 	return int64(r.Throughput.Ops + r.Throughput.Failed + r.Throughput.Unknown)
 }
+
+// due returns the number of operations that were due in the measurement window.
+func due(r *Result) int64 { return r.Latency.Response.Count + r.Unanswered("response") }
 
 func hitRate(r *Result) (float64, string) {
 	if rate, ok := r.Store.HitRate(); ok {
@@ -132,7 +138,7 @@ func (r *Result) pipeShare() (share float64, unmeasured string) {
 func failedDuring(r *Result) (most float64, unmeasured string) {
 	for _, f := range r.Faults {
 		if f.FaultCost == nil || f.EndedDuring == 0 {
-			return 0, "no operation ended during a fault"
+			return 0, "no operation was due during a fault"
 		}
 		most = max(most, f.FailedShare())
 	}

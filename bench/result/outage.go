@@ -46,7 +46,7 @@ func (r *Result) NoFailover(f *Fault) bool {
 	return end == Never || f.Healed != Never && end >= f.Healed && f.Healed-begin >= min(short, (f.Healed-f.At)/2)
 }
 
-// FailedShare returns the share of the operations during the fault that failed or have an unknown outcome.
+// FailedShare returns the share of the operations during the fault that got no answer.
 func (c *FaultCost) FailedShare() float64 {
 	return float64(c.FailedDuring) / float64(max(c.EndedDuring, 1))
 }

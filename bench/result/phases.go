@@ -1,6 +1,7 @@
 package result
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/paxbench/paxbench/bench/load"
@@ -68,6 +69,23 @@ func (f *Fault) setPhases(l *load.Result, since, repaired, until int64) {
 	if reads != (Phases{}) {
 		f.Reads = &reads
 	}
+}
+
+// countDuring sets EndedDuring and FailedDuring from the phases, if the record has them. The intervals count an
+// operation when it ends, so they miss one that times out after the outage.
+func (f *Fault) countDuring() {
+	if f.FaultCost == nil || cmp.Or(f.Writes, f.Reads) == nil {
+		return
+	}
+	var answered, unanswered uint64
+	for _, p := range []*Phases{f.Writes, f.Reads} {
+		if p != nil {
+			answered += uint64(p.During.Response.Count)
+			unanswered += p.During.Failed + p.During.Unsent
+		}
+	}
+	f.EndedDuring = answered + unanswered
+	f.FailedDuring = unanswered
 }
 
 // phases adds a table for each fault.

@@ -388,8 +388,8 @@ type FaultCost struct {
 	Failed  uint64 `json:"failed"`
 	Unknown uint64 `json:"unknown"`
 
-	// EndedDuring counts the operations that ended from the injection until the repair, or until the end of the outage
-	// if that is later. FailedDuring counts those that failed or have an unknown outcome. Both are 0 in old records.
+	// EndedDuring counts the operations of Phases.During, whenever they ended. FailedDuring counts the unanswered ones
+	// among them. Without phases, both cover the operations that ended during the fault or its outage, or are 0.
 	EndedDuring  uint64 `json:"ended_during,omitempty"`
 	FailedDuring uint64 `json:"failed_during,omitempty"`
 

@@ -28,8 +28,14 @@ func (r *Result) UnmarshalJSON(text []byte) (err error) {
 		*plain
 		Seed json.Number `json:"seed"` // rounding can take it beyond uint64
 	}{plain: (*plain)(r)}
-	if err := json.Unmarshal(text, &in); err != nil || in.Seed == "" {
+	if err := json.Unmarshal(text, &in); err != nil {
 		return err
+	}
+	for i := range r.Faults {
+		r.Faults[i].countDuring() // corrects old records, including those within an experiment's
+	}
+	if in.Seed == "" {
+		return nil
 	}
 	exact, err := strconv.ParseUint(r.SeedText, 10, 64)
 	if rounded, _ := in.Seed.Float64(); err == nil && float64(exact) == rounded {

@@ -18,6 +18,8 @@ type SLO struct {
 	Met   bool    `json:"met"`
 	// Unmeasured says why the run has no value for the objective, which is then not met. It is empty if there is one.
 	Unmeasured string `json:"not_measured,omitempty"`
+	// Caveat is set if a bound on the failed operations was met, but all unanswered operations would have missed it.
+	Caveat string `json:"caveat,omitempty"`
 
 	metric *Metric
 	op     string
@@ -86,16 +88,6 @@ func (r *Result) Check(slos []SLO) (met bool) {
 			s.Unmeasured = fmt.Sprintf("%s needs %s operations, and the run has %s", s.metric.Name,
 				Count(s.metric.samples), Count(n))
 		}
-		switch s.op {
-		case "<":
-			s.Met = s.Value < s.bound
-		case "<=":
-			s.Met = s.Value <= s.bound
-		case ">":
-			s.Met = s.Value > s.bound
-		case ">=":
-			s.Met = s.Value >= s.bound
-		}
 		if r.Latency.Response.Count == 0 {
 			s.Unmeasured = "no operation was acknowledged"
 		} else if s.NeedsFault() && len(r.Faults) == 0 {
@@ -104,11 +96,41 @@ func (r *Result) Check(slos []SLO) (met bool) {
 				s.Unmeasured = "no fault was observed; 'unavailable' needs none"
 			}
 		}
-		s.Met = s.Met && s.Unmeasured == ""
+		s.Met = s.allows(s.Value) && s.Unmeasured == ""
+		s.Caveat = r.caveat(s)
 		met = met && s.Met
 		r.SLOs = append(r.SLOs, s)
 	}
 	return met
+}
+
+// allows reports whether v is within the bound.
+func (s SLO) allows(v float64) bool {
+	switch s.op {
+	case "<":
+		return v < s.bound
+	case "<=":
+		return v <= s.bound
+	case ">":
+		return v > s.bound
+	}
+	return v >= s.bound
+}
+
+// caveat returns the value of s.Caveat. A write that times out usually has an unknown outcome, so an objective for the
+// failed operations can be met throughout an outage.
+func (r *Result) caveat(s SLO) string {
+	boundsFailed := strings.TrimPrefix(s.metric.Name, "throughput.") == "failed"
+	if !s.Met || !boundsFailed || r.Unanswered("response") == int64(r.Throughput.Failed) {
+		return ""
+	}
+	all, _ := ParseSLO("unanswered" + s.Text[strings.Index(s.Text, s.op):]) // cannot fail: it takes the same bounds
+	all.Value, _ = all.metric.value(r)
+	if all.allows(all.Value) {
+		return ""
+	}
+	return fmt.Sprintf("'%s' would be missed at %s, because it also counts unknown outcomes and unsent operations",
+		all.Text, all.Shown())
 }
 
 // Excuses reports whether a disturbance of the run can explain that it missed s, which Check has filled in.
@@ -127,8 +149,15 @@ func (r *Result) Excuses(s SLO) bool {
 }
 
 // Shown formats the measured value with its unit. For an objective that was decoded from a record, it parses Text to
-// find the unit.
+// find the unit. Any Caveat follows the value.
 func (s SLO) Shown() string {
+	if s.Caveat != "" {
+		return s.formatValue() + "; but " + s.Caveat
+	}
+	return s.formatValue()
+}
+
+func (s SLO) formatValue() string {
 	m := s.metric
 	if m == nil {
 		if p, err := ParseSLO(s.Text); err == nil {

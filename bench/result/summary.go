@@ -17,8 +17,14 @@ func (r *Result) headline(p *table.Page) {
 		return
 	}
 	t, l := &r.Throughput, r.Ranked("response")
-	p.Say("RATE", "%s operations/s; %s failed, %s with unknown outcome", Count(t.OpsPerSec), Count(float64(t.Failed)),
-		Count(float64(t.Unknown)))
+	outcomes := Count(float64(t.Failed)) + " failed, " + Count(float64(t.Unknown)) + " with unknown outcome"
+	if unsent := t.Unsent + t.Expired; unsent > 0 {
+		outcomes += ", " + Count(float64(unsent)) + " never sent"
+	}
+	if n := r.Unanswered("response"); n > 0 {
+		outcomes += "; " + percent(float64(n)/float64(due(r))) + " unanswered"
+	}
+	p.Say("RATE", "%s operations/s; %s", Count(t.OpsPerSec), outcomes)
 	if l.Count > 0 {
 		p.Say("LATENCY", "p50 %s, p99 %s, max %s", Duration(l.P50), Duration(l.P99), Duration(l.Max))
 	}

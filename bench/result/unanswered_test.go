@@ -89,3 +89,39 @@ func TestTimeoutsPointToTheFault(t *testing.T) {
 		t.Errorf("limit %+v, tail %+v", r.Bottleneck, r.Tail)
 	}
 }
+
+// TestErrorRate checks that no kind of unanswered operation passes the error rate, and that a bound on the failed ones
+// says so when it hides the others.
+func TestErrorRate(t *testing.T) {
+	for _, c := range []struct {
+		outcomes    Throughput
+		slo         string
+		met, caveat bool
+	}{
+		{Throughput{Failed: 5, Unknown: 5, Unsent: 5, Expired: 5}, "unanswered<2%", false, false},
+		{Throughput{Failed: 5, Unknown: 5, Unsent: 5, Expired: 5}, "unanswered<=2%", true, false},
+		{Throughput{Unknown: 20}, "unanswered<20", false, false},
+		{Throughput{Unknown: 20}, "failed<1%", true, true},
+		{Throughput{Expired: 20}, "throughput.failed <= 0", true, true},
+		{Throughput{Unknown: 20}, "failed<3%", true, false},
+		{Throughput{Unknown: 20, Failed: 20}, "failed<1%", false, false},
+	} {
+		r := &Result{Throughput: c.outcomes}
+		r.Throughput.Ops = 900 // the others were acknowledged after the window
+		r.Latency.Response.Count = 980
+		slo, err := ParseSLO(c.slo)
+		if err != nil || r.Check([]SLO{slo}) != c.met || strings.Contains(r.SLOs[0].Shown(), "would be missed") != c.caveat {
+			t.Errorf("%+v: got %+v, %v", c, r.SLOs, err)
+		}
+	}
+}
+
+// TestLateTimeoutsOfOldRecord checks that writes count against their fault even if they timed out after it.
+func TestLateTimeoutsOfOldRecord(t *testing.T) {
+	var r Result
+	err := r.UnmarshalJSON([]byte(`{"faults": [{"ended_during": 1, "reads": {"during": {"response_ns": {"count": 69}}},
+		"writes": {"during": {"failed": 130, "response_ns": {"count": 1}}}}]}`))
+	if share, _ := failedDuring(&r); err != nil || share != 0.65 {
+		t.Errorf("got %v, %v", share, err)
+	}
+}

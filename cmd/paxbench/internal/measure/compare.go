@@ -131,7 +131,7 @@ violated, 6 inconclusive, 130 interrupted.`,
 			Usage: "smallest change that counts as a regression"},
 		{Name: "gate", Value: setting.Parsed(&c.gates, parseGates), Kind: "names", List: true,
 			Suggest: metricNames(),
-			Usage: "figures that can fail the comparison; any metric of --slo, such as p99.9, outage or failed. " +
+			Usage: "figures that can fail the comparison; any metric of --slo, such as p99.9, outage or unanswered. " +
 				"p99=10% gives a figure its own threshold, and wal_bytes=any accepts a cost" +
 				" (default: throughput,p99,cpu, or p50,p99,cpu with --rate)"},
 		{Name: "detect", Value: setting.Parsed(&c.plan.Detect, parseShare), Default: "7%", Kind: "share",
