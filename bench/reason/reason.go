@@ -25,6 +25,8 @@ const (
 	GeneratorCPU   Code = "generator_cpu"
 	TooFewInFlight Code = "too_few_in_flight"
 	LittlesLaw     Code = "littles_law"
+
+	GeneratorThrottled Code = "generator_throttled"
 )
 
 // The system under test failed the load.
@@ -71,7 +73,7 @@ func (c Code) Disturbs() Figures {
 	switch c {
 	case MachineBusy, CPUStolen:
 		return Latencies | Throughput | CPUTime
-	case MachinePaused, GeneratorCPU, TooFewInFlight, LittlesLaw:
+	case MachinePaused, GeneratorCPU, GeneratorThrottled, TooFewInFlight, LittlesLaw:
 		return Latencies | Throughput
 	case GeneratorLate:
 		return Latencies

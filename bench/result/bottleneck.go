@@ -66,7 +66,7 @@ func (r *Result) bottleneck() Bottleneck {
 	}
 	d := r.diagnosis()
 	if d.stages.Mean == 0 {
-		return cmp.Or(d.fault(), d.generator(), d.link(), d.cores(), d.distance(), d.others(),
+		return cmp.Or(d.fault(), d.generatorLimit(), d.generator(), d.link(), d.cores(), d.distance(), d.others(),
 			unclear("no link or CPU was saturated, and the stages of an operation were not measured"))
 	}
 	stage := d.largest(func(string) bool { return true })
@@ -156,6 +156,8 @@ func (r *Result) cpuInUse() float64 {
 func (r *Result) lateness() (cause, advice string) {
 	needed := r.GeneratorCores * float64(r.nodeSpan()) / float64(max(r.Throughput.Window, 1)) // with the drain's work
 	switch {
+	case r.generatorThrottled():
+		return "its CPU limit stopped it", raiseGeneratorLimit
 	case needed >= saturated*float64(max(r.Config.Generators, 1)):
 		return fmt.Sprintf("it needed %.2f cores", needed), "lower --rate"
 	case r.Pauses == nil:

@@ -60,7 +60,7 @@ func (d *diagnosis) cause(stage string) Bottleneck {
 	case stage == "apply":
 		return d.apply()
 	case stage == "unexplained":
-		return cmp.Or(d.fullApplier(), d.link(), d.scheduling())
+		return cmp.Or(d.generatorLimit(), d.fullApplier(), d.link(), d.scheduling())
 	}
 	return limit(LimitRoundTrip, d.shareWait("place the clients closer to the leader"),
 		"the clients' round trip to the leader is %s", Duration(d.stages.Network+d.stages.Reply))
@@ -121,7 +121,7 @@ func (d *diagnosis) fault() Bottleneck {
 
 func (d *diagnosis) client() Bottleneck {
 	r := d.r
-	if b := cmp.Or(d.generator(), d.dueInPause()); b.Limit != "" {
+	if b := cmp.Or(d.generatorLimit(), d.generator(), d.dueInPause()); b.Limit != "" {
 		return b
 	}
 	next := d.cause(d.largest(func(name string) bool { return name != "client" }).Name)

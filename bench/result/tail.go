@@ -78,6 +78,9 @@ func (d *diagnosis) tailCause(kind string, p99 int64) Bottleneck {
 		cause, advice := d.r.lateness()
 		return limit(LimitGenerator, advice, "the load generator sent them late; %s", cause)
 	}
+	if b := d.generatorLimit(); b.Limit != "" && !explains(max(t.Quorum.P99, t.Apply.P99)) {
+		return b
+	}
 	if t.Quorum.Count == 0 || kind == "read" && d.c.ReadMode != "log" {
 		return unclear("the nodes do not measure the stages of their slowest " + kind + "s")
 	}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/paxbench/paxbench/bench/reason"
 )
 
 // Throttling holds the kernel's counters of one node's CPU limit during the measurement. They cover all processes that
@@ -88,4 +90,20 @@ func (d *diagnosis) raiseCPULimit(t Throttling) string {
 		return "raise that limit, which all nodes share with the load generator"
 	}
 	return "raise that limit"
+}
+
+const raiseGeneratorLimit = "raise that limit, or lower the load"
+
+func (r *Result) generatorThrottled() bool {
+	return slices.Contains(r.Validity.Codes, reason.GeneratorThrottled)
+}
+
+// generatorLimit checks whether the load generator's own CPU limit stopped it. Replies wait for it then too, so the delay
+// need not show as lag.
+func (d *diagnosis) generatorLimit() Bottleneck {
+	if !d.r.generatorThrottled() {
+		return Bottleneck{}
+	}
+	return limit(LimitGenerator, raiseGeneratorLimit, "the load generator was throttled by its CPU limit of %.3g",
+		d.r.Env.CPUQuota)
 }

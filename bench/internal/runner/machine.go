@@ -58,6 +58,9 @@ func (r *Session) assessCPU(out *result.Result) {
 	}
 	s := r.window.span
 	s.Others = r.others()
+	if !r.config.nodesHere() {
+		assessGeneratorLimit(out, s, r.env.CPUQuota)
+	}
 	assessSpan(out, "", s)
 	if s.Cores > 0 {
 		Figure(out, "stolen_share", s.Share(s.Stolen))
@@ -67,6 +70,23 @@ func (r *Session) assessCPU(out *result.Result) {
 	if quota := r.env.CPUQuota; quota > 0 && quota < float64(s.Cores) {
 		Note(out, "a CPU quota allows the benchmark %.3g of %d cores; it throttled processes for %s, summed over the cores",
 			quota, s.Cores, s.Throttled.Round(time.Millisecond))
+	}
+}
+
+// quotaPeriod is the usual period of a CPU limit, and so the longest time for which it stops a process.
+const quotaPeriod = 100 * time.Millisecond
+
+// assessGeneratorLimit invalidates the run if a CPU limit, which the nodes do not share, stopped the generator for long
+// enough to lower the throughput or to account for p99. Rare stops must not excuse a stall of the cluster.
+func assessGeneratorLimit(out *result.Result, s env.Span, cores float64) {
+	if cores == 0 || s.Throttled <= s.Length/100 {
+		return
+	}
+	exhausted := s.Own.Seconds() > 0.9*cores*s.Length.Seconds()
+	explainsTail := time.Duration(out.Ranked("response").P99) <= 3*min(s.Throttled, quotaPeriod)
+	if exhausted || explainsTail {
+		out.Validity.Add(reason.GeneratorThrottled.New("generator throttled: its CPU limit of %.3g cores stopped it for "+
+			"%s, summed over the cores; raise that limit, or lower the load", cores, s.Throttled.Round(time.Millisecond)))
 	}
 }
 

@@ -22,6 +22,13 @@ func TestAssessMachine(t *testing.T) {
 			r.window.hosts = map[string]env.Span{"a": {}, "b": {Length: 2 * time.Second, Cores: 2, Others: share(45)}}
 		}
 	}
+	inPod := func(throttled time.Duration) func(*Session) {
+		return func(r *Session) {
+			r.config.Running = true
+			r.env.CPUQuota = 0.1
+			r.window.span.Throttled = throttled
+		}
+	}
 	for name, c := range map[string]struct {
 		change        func(r *Session)
 		invalid, note string
@@ -33,6 +40,8 @@ func TestAssessMachine(t *testing.T) {
 		"remote nodes do not count": {func(r *Session) {
 			r.config.Running, r.window.span.Others, r.window.cost.CPU = true, share(70), float64(share(69))
 		}, "", ""},
+		"a throttled generator":       {inPod(time.Second), "generator throttled", "0.1 of 2 cores"},
+		"hardly throttled":            {inPod(time.Millisecond), "", "0.1 of 2 cores"},
 		"a busy host":                 {busyHost(true), "host b: the machine was busy: other processes used 45%", ""},
 		"a busy host, tolerated":      {busyHost(false), "", ""},
 		"stolen":                      {func(r *Session) { r.window.span.Stolen = share(11) }, "the hypervisor gave 11%", ""},
@@ -78,5 +87,17 @@ func TestMemoryDiskRefused(t *testing.T) {
 	c.Syncs = false
 	if err := checkDisk(&c, memory); err != nil {
 		t.Error(err)
+	}
+}
+
+// TestThrottlingExcusesNoStall checks that a p99 of seconds is the generator's fault only if it had no CPU time to spare.
+func TestThrottlingExcusesNoStall(t *testing.T) {
+	for used, want := range map[time.Duration]bool{3 * time.Second: false, 10 * time.Second: true} {
+		var out result.Result
+		out.Latency.Response.P99 = 2e9
+		assessGeneratorLimit(&out, env.Span{Length: 10 * time.Second, Throttled: time.Second, Own: used}, 1)
+		if out.Validity.Disturbed() != want {
+			t.Errorf("with %v of CPU time: %q", used, out.Validity.Reasons)
+		}
 	}
 }

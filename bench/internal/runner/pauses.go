@@ -15,7 +15,7 @@ func (r *Session) runWitnessed(ctx context.Context, l load.Config) (*load.Result
 		r.window.noWitness = errors.New("the load ran on other hosts")
 		return r.clients.Run(ctx, l)
 	}
-	stop, err := witness.Start(witnessTick(l))
+	stop, err := witness.Start(witnessTick(l), r.config.nodesHere())
 	if err != nil {
 		r.window.noWitness = err
 		return r.clients.Run(ctx, l)

@@ -21,8 +21,9 @@ import (
 const answerLimit = 10 * time.Second
 
 // Start starts a witness that sleeps for tick at a time, and returns when it is watching. stop ends it, and returns
-// the pauses that it saw.
-func Start(tick time.Duration) (stop func() ([]Pause, error), err error) {
+// the pauses that it saw. sharedLimit says whether a CPU limit of this process stops the nodes too. Only then does its
+// throttling count as a pause.
+func Start(tick time.Duration, sharedLimit bool) (stop func() ([]Pause, error), err error) {
 	if line := machine.ReadLine(schedstat); line == "" || strings.HasSuffix(line, " 0") {
 		return nil, errors.New("the kernel does not count waits for a core in " + schedstat)
 	}
@@ -44,7 +45,7 @@ func Start(tick time.Duration) (stop func() ([]Pause, error), err error) {
 	w := &witness{process: process, reports: reports, collected: make(chan struct{})}
 	defer time.AfterFunc(answerLimit, w.kill).Stop()
 	_, err = w.read()
-	go w.collect()
+	go w.collect(sharedLimit)
 	if err != nil {
 		_, _ = w.stop()
 		return nil, fmt.Errorf("%s did not start: %s", processName, process.Exit().Text)
@@ -64,7 +65,7 @@ func (w *witness) read() (r report, err error) {
 	return r, err
 }
 
-func (w *witness) collect() {
+func (w *witness) collect(sharedLimit bool) {
 	defer close(w.collected)
 	defer w.reports.Close()
 	throttled := throttling()
@@ -73,7 +74,7 @@ func (w *witness) collect() {
 		if err != nil {
 			return
 		}
-		if length := r.pause(throttled()); length > 0 {
+		if length := r.pause(throttled(), sharedLimit); length > 0 {
 			w.pauses = append(w.pauses, Pause{time.Now().Add(time.Duration(r.At - now())), length})
 		}
 	}
@@ -81,8 +82,11 @@ func (w *witness) collect() {
 
 // pause returns the part of a late wake-up that was a pause. The kernel counts the time in which a container's CPU limit
 // stops the whole benchmark as a wait for a core, so that much of the wait is a pause too.
-func (r report) pause(throttled time.Duration) time.Duration {
+func (r report) pause(throttled time.Duration, sharedLimit bool) time.Duration {
 	length := r.Late - max(r.Waited-int64(throttled), 0)
+	if !sharedLimit {
+		length -= int64(throttled)
+	}
 	if length < pauseMin {
 		return 0
 	}

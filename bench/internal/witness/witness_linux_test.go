@@ -29,7 +29,7 @@ func start(t *testing.T) (pid int, stop func() ([]Pause, error)) {
 	if machine.ReadLine(schedstat) == "" {
 		t.Skip("the kernel lacks " + schedstat)
 	}
-	stop, err := Start(time.Millisecond)
+	stop, err := Start(time.Millisecond, true)
 	must(t, err)
 	return child.Family(os.Getpid())[1], stop
 }
@@ -118,8 +118,18 @@ func TestWithin(t *testing.T) {
 func TestContainerLimit(t *testing.T) {
 	const ms = time.Millisecond
 	for throttled, want := range map[time.Duration]time.Duration{0: 0, 10 * ms: 10 * ms, 80 * ms: 40 * ms} {
-		if got := (report{Late: int64(40 * ms), Waited: int64(40 * ms)}).pause(throttled); got != want {
+		if got := (report{Late: int64(40 * ms), Waited: int64(40 * ms)}).pause(throttled, true); got != want {
 			t.Errorf("throttled for %v: got %v, want %v", throttled, got, want)
+		}
+	}
+}
+
+// TestOwnLimitIsNoPause checks that a limit that spares the nodes is no pause, whether or not it counts as a wait.
+func TestOwnLimitIsNoPause(t *testing.T) {
+	const stop = 40 * time.Millisecond
+	for _, waited := range []time.Duration{0, stop} {
+		if got := (report{Late: int64(stop), Waited: int64(waited)}).pause(stop, false); got != 0 {
+			t.Errorf("after a wait of %v: a pause of %v", waited, got)
 		}
 	}
 }

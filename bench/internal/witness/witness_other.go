@@ -8,6 +8,6 @@ import (
 )
 
 // Start fails, because only Linux tells a pause from a wait for a core.
-func Start(time.Duration) (stop func() ([]Pause, error), err error) {
+func Start(time.Duration, bool) (stop func() ([]Pause, error), err error) {
 	return nil, errors.New("that needs Linux")
 }
