@@ -21,6 +21,12 @@ func TestRecordsOfBusyMachine(t *testing.T) {
 	changes := map[string]func(*result.Result){
 		"equal":  func(*result.Result) {},
 		"slower": func(r *result.Result) { r.Throughput.OpsPerSec /= 5 },
+		"starved": func(r *result.Result) { // other programs took 80% of the machine
+			r.Throughput.OpsPerSec /= 5
+			r.Throughput.Window = 10e9
+			r.Env.OthersNanos = 8e9 * int64(max(r.Env.Cores, 1))
+		},
+		"tail":   func(r *result.Result) { r.Latency.Response.P99 *= 30 },
 		"behind": func(r *result.Result) { r.Validity.Add(reason.RateNotSustained.New(behind)) },
 	}
 	for _, c := range []struct{ busy, b, want string }{
@@ -29,7 +35,9 @@ func TestRecordsOfBusyMachine(t *testing.T) {
 		{"A", "slower", Regression},
 		{"A", "behind", Regression},
 		{"A", "equal", Inconclusive},
-		{"B", "slower", Inconclusive},
+		{"B", "slower", Regression},
+		{"B", "starved", Inconclusive},
+		{"B", "tail", Inconclusive},
 		{"B", "behind", Inconclusive},
 	} {
 		s := drifting(1, 8, 0)
@@ -103,5 +111,25 @@ func TestTrendOfLoads(t *testing.T) {
 	}
 	if trend := TrendOf(runs, 0.03, false); len(trend.Series) != 1 || len(trend.Series[0].Tracks[0].Points) != 8 {
 		t.Errorf("%+v", trend)
+	}
+}
+
+// TestEveryRunFarWorse checks that the scatter of a slow build's runs on a busy machine does not save it.
+func TestEveryRunFarWorse(t *testing.T) {
+	for _, paired := range []bool{false, true} {
+		s := Sets{Paired: paired}
+		for _, slower := range []float64{1.7, 1.8, 1.9, 9, 20, 40} {
+			a := result.Result{Throughput: result.Throughput{OpsPerSec: 1000}}
+			makeBusy(&a)
+			b := a
+			b.Throughput.OpsPerSec /= slower
+			s.A = append(s.A, &a)
+			s.B = append(s.B, &b)
+		}
+		r := Evaluate(s, DefaultOptions())
+		r.weighDisturbance(s, 0.07)
+		if r.Verdict != Regression {
+			t.Errorf("paired %v: %s: %q", paired, r.Verdict, r.Reasons)
+		}
 	}
 }

@@ -206,9 +206,13 @@ func (s *Sets) timed(t result.Metric, va, vb []float64, level, threshold float64
 		for i := range lb {
 			lb[i] -= la[i]
 		}
-		e = s.widened(stats.Paired(lb, level))
+		e = stats.Paired(lb, level)
 	} else {
-		e = s.widened(stats.Unpaired(la, lb, level))
+		e = stats.Unpaired(la, lb, level)
+	}
+	farWorse := s.farWorse(t, va, vb)
+	if !farWorse {
+		e = s.widened(e)
 	}
 	m.A, m.B = summary(va), summary(vb)
 	m.P = number(benchmath.AssumeNothing.Compare(sample(va), sample(vb)).P)
@@ -219,7 +223,7 @@ func (s *Sets) timed(t result.Metric, va, vb []float64, level, threshold float64
 	m.Lo, m.Hi, m.Confidence = number(math.Exp(e.Lo)), number(math.Exp(e.Hi)), e.Confidence
 	up, down := math.Log1p(threshold), math.Log1p(-min(threshold, 1))
 	m.Verdict = verdictOf(e.Lo > up, e.Hi < down, e.Lo >= down && e.Hi <= up, t.Higher)
-	worseByNoise := m.Verdict == Worse && s.moreDisturbed(1, t)
+	worseByNoise := m.Verdict == Worse && s.moreDisturbed(1, t) && !farWorse
 	betterByNoise := m.Verdict == Better && s.moreDisturbed(0, t)
 	if worseByNoise || betterByNoise {
 		m.Verdict = Unclear
