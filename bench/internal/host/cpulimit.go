@@ -6,18 +6,22 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 
+	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/base/child"
 	"github.com/paxbench/paxbench/internal/base/machine"
 )
 
 // cpuLimit is the cgroup of one node. All processes of that node run in it, so the limit survives a restart.
 type cpuLimit struct {
-	dir   string
-	guard *child.Guard // removes dir
+	group machine.CPUGroup
+	cores float64      // the limit, as the kernel has rounded it
+	guard *child.Guard // removes the cgroup
 }
 
 func newCPULimit(node int, cores float64) (*cpuLimit, error) {
@@ -31,8 +35,9 @@ func newCPULimit(node int, cores float64) (*cpuLimit, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &cpuLimit{dir: group.Dir, guard: guard}
+	l := &cpuLimit{group: group, guard: guard}
 	if err = group.Create(cores); err == nil {
+		l.cores = group.Cores()
 		err = l.check()
 	}
 	if err != nil {
@@ -47,7 +52,7 @@ func (l *cpuLimit) check() error {
 	cmd := exec.Command("/bin/sh", "-c", ":")
 	l.apply(cmd)
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("move a process into %s: %w: %s", l.dir, err, bytes.TrimSpace(out))
+		return fmt.Errorf("move a process into %s: %w: %s", l.group.Dir, err, bytes.TrimSpace(out))
 	}
 	return nil
 }
@@ -62,7 +67,7 @@ func (l *cpuLimit) apply(cmd *exec.Cmd) {
 		program = "/proc/" + pid + "/exe" // to the shell, "self" is the shell
 	}
 	cmd.Path = "/bin/sh"
-	cmd.Args = append([]string{"sh", "-c", `echo $$ >"$0" && exec "$@"`, filepath.Join(l.dir, "cgroup.procs"), program},
+	cmd.Args = append([]string{"sh", "-c", `echo $$ >"$0" && exec "$@"`, filepath.Join(l.group.Dir, "cgroup.procs"), program},
 		cmd.Args[1:]...)
 }
 
@@ -71,22 +76,22 @@ type limitRequest struct {
 	Cores float64
 }
 
-var opLimitCPU = define("limit-cpu", func(a *agent, q limitRequest, _ *stream) (none, error) {
+// opLimitCPU answers why it cannot make the cgroup, or "" if it has made it.
+var opLimitCPU = define("limit-cpu", func(a *agent, q limitRequest, _ *stream) (string, error) {
 	if !machine.Linux {
-		return none{}, errors.New("cgroups need Linux; use a Linux virtual machine")
+		return "", errors.New("cgroups need Linux; use a Linux virtual machine")
 	}
 	if outer := machine.ReadQuota().Cores; outer > 0 && outer < q.Cores {
-		return none{}, fmt.Errorf("the benchmark itself is limited to %g cores; give at most that", outer)
+		return "", fmt.Errorf("the benchmark itself is limited to %g cores; give at most that", outer)
 	}
 	limit, err := newCPULimit(q.Node, q.Cores)
 	if err != nil {
-		return none{}, fmt.Errorf("cannot make a cgroup for node %d: %w; run as root outside a container, or inside a "+
-			"cgroup whose cpu controller is delegated to you", q.Node, err)
+		return fmt.Sprintf("cannot make a cgroup for node %d: %v", q.Node, err), nil
 	}
 	a.local.mu.Lock()
 	defer a.local.mu.Unlock()
 	a.local.limits[q.Node] = limit
-	return none{}, nil
+	return "", nil
 })
 
 // LimitCPU limits each node to a number of cores. It must be called before any node is started.
@@ -96,9 +101,37 @@ func (s *Site) LimitCPU(ctx context.Context, cores float64) error {
 		if !ok {
 			r = &remote{self: &agent{local: s.local}}
 		}
-		if err := opLimitCPU.do(ctx, r, limitRequest{i + 1, cores}); err != nil {
+		switch refusal, err := opLimitCPU.call(ctx, r, limitRequest{i + 1, cores}); {
+		case err != nil:
 			return err
+		case refusal == "":
+		case len(s.plan.Hosts) > 0:
+			return fmt.Errorf("host %s: %s; the login there must be allowed to create cgroups with the cpu controller, "+
+				"as root is outside a container", place.Host.Name(), refusal)
+		default:
+			return machine.NewCPUGroupError(refusal)
 		}
 	}
 	return nil
+}
+
+var opCheckCPULimit = define("check-cpu-limit", func(a *agent, _ none, _ *stream) (none, error) {
+	a.local.mu.Lock()
+	defer a.local.mu.Unlock()
+	for _, node := range slices.Sorted(maps.Keys(a.local.limits)) {
+		limit, meter := a.local.limits[node], a.local.meters[node]
+		running := meter != nil && !await.Closed(meter.process.Exited())
+		escaped := running && limit.group.Escaped(meter.process.PID())
+		if escaped || limit.group.Cores() != limit.cores {
+			return none{}, fmt.Errorf("node %d lost its limit of %g cores during the run, so the figures would be wrong; "+
+				"repeat the run while nothing changes %s, as 'systemctl daemon-reload' can", node, limit.cores, limit.group.Dir)
+		}
+	}
+	return none{}, nil
+})
+
+// CheckCPULimit returns an error if a node no longer has the limit that LimitCPU gave it.
+func (s *Site) CheckCPULimit(ctx context.Context) error {
+	_, err := onNodeHosts(ctx, s, opCheckCPULimit, none{})
+	return err
 }

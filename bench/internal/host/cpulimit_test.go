@@ -11,7 +11,7 @@ import (
 )
 
 // TestCPULimit checks that each process of a node starts in that node's cgroup, that throttling is counted for the
-// right node, and that the cgroups are removed.
+// right node, that a lifted limit is noticed, and that the cgroups are removed.
 func TestCPULimit(t *testing.T) {
 	ctx := t.Context()
 	s, err := Open(ctx, Plan{Nodes: 2, Dir: t.TempDir()})
@@ -22,7 +22,7 @@ func TestCPULimit(t *testing.T) {
 	if err := s.LimitCPU(ctx, 0.02); err != nil {
 		t.Skip(err)
 	}
-	dir := s.local.limits[2].dir
+	dir := s.local.limits[2].group.Dir
 	for _, node := range []int{0, 1, 2, 2} {
 		p, err := s.local.Start(ctx, Command{Path: "cat", Args: []string{"cat", "/proc/self/cgroup"}, Node: node})
 		if err != nil {
@@ -49,6 +49,17 @@ func TestCPULimit(t *testing.T) {
 	<-busy.Exited()
 	if all := s.Throttling(ctx); len(all) != 1 {
 		t.Errorf("the counts of a dead node are lost: %v", all)
+	}
+	if err := s.CheckCPULimit(ctx); err != nil {
+		t.Error(err)
+	}
+	if os.WriteFile(filepath.Join(dir, "cpu.max"), []byte("max"), 0) != nil {
+		if err := os.WriteFile(filepath.Join(dir, "cpu.cfs_quota_us"), []byte("-1"), 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := s.CheckCPULimit(ctx); err == nil || !strings.Contains(err.Error(), "node 2") {
+		t.Errorf("after the limit of node 2 was lifted: %v", err)
 	}
 	s.Close(false)
 	if _, err := os.Stat(dir); err == nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -103,6 +104,19 @@ func (r *Session) drive(ctx context.Context) (err error) {
 		faultErr = nil // the lost host explains it, and the other nodes can still be audited
 	}
 	return cmp.Or(errors.Join(err, faultErr), ctx.Err()) // the load does not return an error when it is aborted
+}
+
+// runLoad runs one load. With --cpu-limit, it fails if a node's limit is gone at the end.
+func (r *Session) runLoad(ctx context.Context, l load.Config) (*load.Result, error) {
+	loaded, err := r.runDelayed(ctx, l)
+	if err != nil || r.config.CPULimit == 0 {
+		return loaded, err
+	}
+	// ctx only ends the load, which is still reported. A lost host makes the run invalid anyway.
+	if err := r.site.CheckCPULimit(context.WithoutCancel(ctx)); err != nil && r.lost() == nil {
+		return loaded, fmt.Errorf("--cpu-limit: %w", err)
+	}
+	return loaded, nil
 }
 
 // counted returns the number of operations acknowledged while costs were counted, that is, during the measurement

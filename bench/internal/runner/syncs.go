@@ -29,8 +29,8 @@ func (r *Session) interceptSyncs(ctx context.Context) {
 
 func (c *Config) delaysSyncs() bool { return c.SyncTime > 0 && c.NoSeccomp == nil }
 
-// runLoad runs one load. With --sync-time, it fails if the system's durable writes escaped the delay.
-func (r *Session) runLoad(ctx context.Context, l load.Config) (*load.Result, error) {
+// runDelayed runs one load. With --sync-time, it fails if the system's durable writes escaped the delay.
+func (r *Session) runDelayed(ctx context.Context, l load.Config) (*load.Result, error) {
 	if !r.config.delaysSyncs() {
 		return r.runOverLinks(ctx, l)
 	}

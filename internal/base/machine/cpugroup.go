@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -65,4 +66,15 @@ func (g CPUGroup) Create(cores float64) error {
 
 func (g CPUGroup) write(file string, numbers ...any) error {
 	return os.WriteFile(filepath.Join(g.Dir, file), fmt.Appendln(nil, numbers...), 0o644)
+}
+
+// Cores returns the cgroup's limit, or 0 if the limit or the cgroup is gone.
+func (g CPUGroup) Cores() float64 { return cgroup{g.Dir, g.v2}.cores() }
+
+// Escaped reports whether a process is known to run outside the cgroup.
+func (g CPUGroup) Escaped(pid int) bool {
+	groups := cgroupsOf("/", strconv.Itoa(pid), "cpu")
+	// A process leaves its cgroup while it exits, but loses its command line before that.
+	alive := ReadLine(fmt.Sprintf("/proc/%d/cmdline", pid)) != ""
+	return alive && len(groups) > 0 && !slices.Contains(groups, cgroup{g.Dir, g.v2})
 }

@@ -76,6 +76,9 @@ func (a *app) runPlan(c *experimentConfig, plan experiment.Plan) error {
 	stopped, err := a.supervise(&c.runConfig, &first, c.many, func(ctx context.Context, p *progress) (err error) {
 		lab := experiment.NewLab(c.Config, p.log)
 		p.follow(lab)
+		if err := checkCPULimit(ctx, plan, first); err != nil {
+			return err
+		}
 		r, err = plan.Run(ctx, lab)
 		return err
 	})

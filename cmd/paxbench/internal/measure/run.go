@@ -209,7 +209,7 @@ func runError(err error) error {
 	case errors.Is(err, bench.ErrInterrupted):
 		return cli.Exit(cli.ExitInterrupted, fmt.Errorf("interrupted"))
 	}
-	return err
+	return withCommandLine(err)
 }
 
 // verdictCodes maps the results of experiment.GeneralVerdict to exit codes.
