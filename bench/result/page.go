@@ -46,12 +46,13 @@ func (r *Result) Page() *table.Page {
 	r.Say(p)
 	if i := slices.IndexFunc(p.Lines, func(l table.Line) bool { return l.Name == "VALIDITY" }); r.Bottleneck.Text != "" {
 		p.Lines = slices.Insert(p.Lines, i, table.Line{Name: "LIMIT", Text: r.Bottleneck.Text})
-		if r.Tail.Text != "" {
+		if r.Tail.Text != "" && r.Tail.Limit != LimitMachinePauses { // PAUSES says that
 			p.Lines = slices.Insert(p.Lines, i+1, table.Line{Name: "TAIL", Text: r.Tail.Text})
 		}
 	}
+	stated := r.pauseNote()
 	for _, n := range r.Validity.Notes {
-		if !r.Voided {
+		if !r.Voided && n != stated {
 			p.Say("NOTE", "%s", n)
 		}
 	}

@@ -39,9 +39,17 @@ func (r *Result) setPauses(l *load.Result) {
 	}
 	p.Median = int64(lengths[p.Count/2])
 	p.Max = int64(lengths[p.Count-1])
-	if parts := r.pausedPercentiles(); parts != "" {
-		r.Validity.Notes = append(r.Validity.Notes, "the latencies include the machine's pauses: about "+parts)
+	if note := r.pauseNote(); note != "" {
+		r.Validity.Notes = append(r.Validity.Notes, note)
 	}
+}
+
+// pauseNote returns the note for pages that have no line PAUSES, such as a sweep's. It is empty if there is none.
+func (r *Result) pauseNote() string {
+	if r.Pauses == nil || r.pausedPercentiles() == "" {
+		return ""
+	}
+	return "the latencies include the machine's pauses: about " + r.pausedPercentiles()
 }
 
 // accountsFor reports whether a wait is a large enough part of a latency to be named as its cause.
@@ -80,6 +88,9 @@ func (r *Result) pauseWords() string {
 	effect := "under a third of each percentile"
 	if parts := r.pausedPercentiles(); parts != "" {
 		effect = "about " + parts
+	}
+	if r.Tail.Limit == LimitMachinePauses && r.Bottleneck.Limit != LimitMachinePauses {
+		effect += "; " + steadierMachine
 	}
 	return fmt.Sprintf("the machine paused %s in %s (median %s, max %s, %s of the time); that accounts for %s",
 		plural(uint64(p.Count), "time"), Duration(r.Throughput.Window), Duration(p.Median), Duration(p.Max),

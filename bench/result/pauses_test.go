@@ -106,3 +106,15 @@ func TestPausesInP99(t *testing.T) {
 		t.Errorf("pauses of 7 ms in every 100 ms account for %v ns of p99", v)
 	}
 }
+
+// TestPausesAreStatedOnce checks that neither the tail nor a note repeats the headline's estimate.
+func TestPausesAreStatedOnce(t *testing.T) {
+	l := haltingLoad(8*time.Millisecond, 100*time.Millisecond)
+	l.Pauses = slices.Repeat([]time.Duration{7 * time.Millisecond}, 100)
+	r := New(l, load.Limits{})
+	r.Explain()
+	var page strings.Builder
+	if err := r.Page().Text(&page); err != nil || strings.Count(page.String(), "pause") != 1 {
+		t.Errorf("%v\n%s", err, &page)
+	}
+}

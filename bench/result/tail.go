@@ -134,6 +134,8 @@ func (d *diagnosis) withTail(b Bottleneck) Bottleneck {
 	case tail.Limit == "" || tail.Limit == LimitFault || b.Limit == LimitDiskBandwidth:
 	case tail.Limit == LimitDiskSync && d.kind == "write" && l.Mean > 2*l.P50:
 		return limit(LimitDiskSync, "put the nodes' --data-dir on a steadier disk", "most of the waiting was due to pauses of the disk")
+	case b.Limit == LimitRate && tail.Limit == LimitMachinePauses:
+		b.Text = withoutRoom(b).Text + "; see PAUSES before you raise --rate"
 	case b.Limit == LimitRate:
 		b.Text = withoutRoom(b).Text + "; see TAIL before you raise --rate"
 	}

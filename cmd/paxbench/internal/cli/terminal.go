@@ -59,3 +59,9 @@ func IsTerminal(w io.Writer) bool {
 func UseColor(w io.Writer) bool {
 	return os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb" && IsTerminal(w)
 }
+
+// Columns returns the width of the terminal w, or 0 if it is unknown.
+func Columns(w io.Writer) int {
+	columns, _ := terminal(w)
+	return columns
+}

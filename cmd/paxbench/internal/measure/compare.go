@@ -163,11 +163,7 @@ violated, 6 inconclusive, 130 interrupted.`,
 			Range: setting.Between(0, 1<<10, "0 skips the exact counts"),
 			Usage: "lockstep runs per side, which provide the exact counts; 0 for none"},
 	}))
-	outputs := outputTable(&c.output, "the comparison", formats)
-	outputs[slices.IndexFunc(outputs, func(s setting.Setting) bool { return s.Name == "verbose" })] = setting.Setting{
-		Name: "verbose", Short: "v", Value: &c.output.verbose, Section: setting.Output,
-		Usage: "show all tables of the report, and detailed progress unless --quiet is given"}
-	cli.Add(fs, runTable(&c.Config), outputs)
+	cli.Add(fs, runTable(&c.Config), shortOutputTable(&c.output, "the comparison", formats))
 	a.ConfigFlags(cmd, func() error {
 		c.plan.Gates = c.gates.names
 		c.plan.Thresholds = c.gates.thresholds

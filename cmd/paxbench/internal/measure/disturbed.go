@@ -7,6 +7,8 @@ import (
 	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/bench/screen"
 )
 
 // A reportable is a run, a replay or an experiment.
@@ -22,6 +24,9 @@ func (a *app) conclude(r reportable, o *outputConfig, stopped bool) error {
 	}
 	if o.format == "junit" {
 		r = judged
+	}
+	if run, ok := r.(*result.Result); ok && a.wantsOneScreen(o) {
+		r = judgedPage{screen.Of(run, cli.Columns(a.Out), howToSeeAll(o)), run.Outcome()}
 	}
 	if err := writePage(a.Out, withDetails(r, o.format, o.verbose), o.format, o.noColor); err != nil {
 		return err

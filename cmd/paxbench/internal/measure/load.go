@@ -44,7 +44,7 @@ tls-key, tls-server-name, user and password-file.`,
 	cli.Common(cmd, "targets cluster-id tls clean-up rate duration timeout clients value-size reads slo rounds output format")
 	fs, repeat := cmd.Flags(), &experiment.Repeat{Rounds: 1}
 	cli.Add(fs, loadTable(&c.Config), roundsTable(repeat), historyTable(&c.Config),
-		disturbedTable(&c.output), outputTable(&c.output, "the full record", runFormats))
+		disturbedTable(&c.output), shortOutputTable(&c.output, "the full record", runFormats))
 	fs.Lookup("profile").Usage = "write a CPU profile of the load generator to this directory"
 	cli.Lookup(fs, "cluster-id").Ignored = setting.When(func(setting.Flags) bool { return isForeign(c.System) },
 		"only paxbench's own engine has one")

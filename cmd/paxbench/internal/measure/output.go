@@ -127,6 +127,19 @@ func (a *app) saveRecord(record any, o *outputConfig) {
 	}
 }
 
+// wantsOneScreen reports whether the report of a run is shortened. It stays whole if the record could not be saved.
+func (a *app) wantsOneScreen(o *outputConfig) bool {
+	return o.format == "text" && !o.verbose && cli.IsTerminal(a.Out) && !a.Incomplete.Load()
+}
+
+// howToSeeAll returns the last line of a shortened report.
+func howToSeeAll(o *outputConfig) string {
+	if info, err := os.Stat(o.file); err == nil && info.Mode().IsRegular() {
+		return "for the whole report: " + cli.Quoted([]string{"paxbench", "report", o.file})
+	}
+	return "add -v for the whole report, or -o FILE for 'paxbench report FILE'"
+}
+
 // writeTo writes what encode produces to file, or to standard output if file is empty.
 func (a *app) writeTo(file string, encode func(io.Writer) error) error {
 	if file == "" {

@@ -44,7 +44,8 @@ func newRun(a *app) *cobra.Command {
 		Use:   "run",
 		Short: "Start a cluster, run a load, check safety and report (start here)",
 		Long: `run starts a cluster of real processes on this machine, generates load, optionally injects faults, reads
-every acknowledged write back from every replica, and prints a report.
+every acknowledged write back from every replica, and prints a report. On a terminal, the report is one screen long.
+With -v, or into a pipe or file, it is whole.
 
 A fault is written as kind[:target][:name=value,...]@at+duration, as in kill:leader@5s+3s. 'paxbench help faults'
 lists the kinds: crashes, pauses, partitions, slow links, overload, and disks that are slow, hung, failing or full.
@@ -78,7 +79,7 @@ killed, the next run reports the data that it left in --data-dir and offers to r
 	cli.Common(cmd, "system hosts nodes rate duration timeout clients reads fsync fault slo rounds output format config")
 	fs, repeat := cmd.Flags(), &experiment.Repeat{Rounds: 1}
 	cli.Add(fs, roundsTable(repeat), runTable(&c.Config), historyTable(&c.Config), disturbedTable(&c.output),
-		outputTable(&c.output, "the full record", runFormats))
+		shortOutputTable(&c.output, "the full record", runFormats))
 	a.ConfigFlags(cmd, func() error {
 		deriveSettings(fs, &c.Config)
 		extendDuration(fs, &c.Load, c.SLOs)

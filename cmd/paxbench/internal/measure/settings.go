@@ -2,6 +2,7 @@ package measure
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/paxbench/paxbench/bench"
@@ -65,6 +66,15 @@ func outputTable(o *outputConfig, file string, formats []string) setting.Table {
 			Ignored: setting.If("quiet", "true", "--quiet turns progress off"), Usage: "show detailed progress"},
 		{Name: "no-color", Value: &o.noColor, Usage: "disable colours; NO_COLOR and TERM=dumb do the same"},
 	})
+}
+
+// shortOutputTable is like outputTable, for a command whose report leaves something out unless --verbose is given.
+func shortOutputTable(o *outputConfig, file string, formats []string) setting.Table {
+	all := outputTable(o, file, formats)
+	verbose := &all[slices.IndexFunc(all, func(s setting.Setting) bool { return s.Name == "verbose" })]
+	verbose.Ignored = nil
+	verbose.Usage = "show all tables of the report, and detailed progress unless --quiet is given"
+	return all
 }
 
 // retrySetting returns the setting --retry-for.
