@@ -26,6 +26,7 @@ type line struct {
 	points  []point
 	errors  []interval // nil, or an error bar for each point
 	xErrors []interval // the same for horizontal error bars
+	crossed []bool     // nil, or whether each point gets a cross in place of its dot
 	levels  []level    // drawn behind the line
 }
 
@@ -225,6 +226,10 @@ func (c *chart) marks(b *strings.Builder, l *line) {
 		if k < len(l.xErrors) && l.xErrors[k].lo < l.xErrors[k].hi {
 			fmt.Fprintf(b, `<path class="error" d="M%s %sv8m0 -4H%sm0 -4v8"/>`, num(c.px(l.xErrors[k].lo)),
 				num(c.py(p.y)-4), num(c.px(l.xErrors[k].hi)))
+		}
+		if k < len(l.crossed) && l.crossed[k] {
+			fmt.Fprintf(b, `<path class="error ink" d="M%s %sl10 10m0 -10l-10 10"/>`, num(x-5), num(c.py(p.y)-5))
+			continue
 		}
 		fmt.Fprintf(b, `<circle class="point" cx="%s" cy="%s" r="3"/>`, num(x), num(c.py(p.y)))
 	}

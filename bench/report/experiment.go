@@ -3,6 +3,7 @@ package report
 import (
 	"errors"
 	"fmt"
+	"html/template"
 	"io"
 	"slices"
 	"strings"
@@ -31,6 +32,7 @@ func ExperimentsHTML(w io.Writer, all []Experiment) error {
 		verdicts, rest := divide(own)
 		drawn := experimentPlots(e.Record)
 		var cells *grid
+		var curves []plot
 		switch r := e.Record.(type) {
 		case *comparison.Report:
 			verdicts.Setup, rest.Setup = rest.Setup, nil // the plots mean nothing without knowing the sides
@@ -42,6 +44,7 @@ func ExperimentsHTML(w io.Writer, all []Experiment) error {
 		case *experiment.SweepRecord:
 			leadWithResults(r, verdicts, rest)
 			cells = gridOf(r)
+			curves = curvePlots(r.Summarize())
 		case *experiment.FailoverRecord:
 			if len(all) == 1 {
 				p.Figures = outageFigures(r)
@@ -53,6 +56,11 @@ func ExperimentsHTML(w io.Writer, all []Experiment) error {
 			rest.Name, rest.Title = e.Name, own.Title
 			for i := range drawn {
 				drawn[i].Title = e.Name + ": " + drawn[i].Title
+			}
+		}
+		if curves != nil {
+			if err := p.leadWith(takeVerdicts(verdicts), curves); err != nil {
+				return err
 			}
 		}
 		if err := p.addReport(verdicts, drawn, rest); err != nil {
@@ -71,6 +79,24 @@ func ExperimentsHTML(w io.Writer, all []Experiment) error {
 		return err
 	}
 	return p.write(w)
+}
+
+// takeVerdicts moves the heading and the verdicts of a page to a new one.
+func takeVerdicts(from *table.Page) *table.Page {
+	top := &table.Page{Name: from.Name, Title: from.Title, Lines: from.Lines}
+	*from = table.Page{Setup: from.Setup, Parts: from.Parts}
+	return top
+}
+
+// leadWith adds verdicts and plots above all further sections.
+func (p *page) leadWith(verdicts *table.Page, drawn []plot) error {
+	err := section(&p.Sections, verdicts)
+	for _, one := range drawn {
+		var b strings.Builder
+		err = errors.Join(err, pageTemplate.ExecuteTemplate(&b, "plot", one))
+		p.Sections = append(p.Sections, template.HTML(b.String())) //nolint:gosec // escaped by the template
+	}
+	return err
 }
 
 // addReport adds verdicts, plots and tables to their places on the page.

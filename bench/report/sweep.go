@@ -54,8 +54,7 @@ func leadWithResults(r *experiment.SweepRecord, head, rest *table.Page) {
 }
 
 // sweepPlots returns a plot of each figure over one setting, with one line for each combination of
-// the other settings. If such a chart would be too crowded, it has one bar for each combination instead. The plots of
-// latency against throughput follow.
+// the other settings. If such a chart would be too crowded, it has one bar for each combination instead.
 func sweepPlots(all []experiment.Summary) (drawn []plot) {
 	layout := layoutOf(all)
 	for _, f := range result.Metrics() {
@@ -80,7 +79,7 @@ func sweepPlots(all []experiment.Summary) (drawn []plot) {
 			drawn = append(drawn, sweepRows(all, f).plot(note))
 		}
 	}
-	return append(drawn, curvePlots(all)...)
+	return drawn
 }
 
 // A sweepLayout assigns each combination a place on the x axis and a line.

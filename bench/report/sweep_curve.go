@@ -25,7 +25,7 @@ func curvePlots(all []experiment.Summary) (drawn []plot) {
 	for _, latency := range curveColumns {
 		if c := loadCurves(all, loadSettings[i], latency); c != nil {
 			drawn = append(drawn, c.plot("A line connects the values of --"+loadSettings[i]+" in the table's order. "+
-				"Each point has the table's figures and intervals, so see there whether it is valid."))
+				"Each point has the table's figures and intervals."))
 		}
 	}
 	return drawn
@@ -34,8 +34,9 @@ func curvePlots(all []experiment.Summary) (drawn []plot) {
 // loadCurves draws a latency against the throughput on logarithmic axes. A line connects the combinations that differ
 // only in the given setting. It returns nil if there is no point, or if the lines would have to share colors.
 func loadCurves(all []experiment.Summary, setting string, latency column) *chart {
+	const rateLabel = "acknowledged operations per second"
 	layout := layoutAlong(all, setting)
-	c := &chart{title: latency.head + " response time against throughput", xLabel: "acknowledged operations per second"}
+	c := &chart{title: latency.head + " response time against throughput", xLabel: rateLabel}
 	for color, name := range layout.lines {
 		c.lines = append(c.lines, line{name: cmp.Or(name, latency.head), color: color})
 	}
@@ -50,6 +51,11 @@ func loadCurves(all []experiment.Summary, setting string, latency column) *chart
 		l.points = append(l.points, point{x.Median, y.Median})
 		l.xErrors = append(l.xErrors, interval{x.Lo, x.Hi})
 		l.errors = append(l.errors, interval{y.Lo, y.Hi})
+		invalid := len(s.Reasons) > 0 || x.Disturbed+y.Disturbed > 0
+		l.crossed = append(l.crossed, invalid)
+		if invalid {
+			c.xLabel = rateLabel + "; × marks an invalid or disturbed point"
+		}
 		low = min(low, cmp.Or(x.Lo, x.Median)) // a logarithmic axis has no 0
 		high = max(high, x.Hi)
 	}

@@ -45,3 +45,23 @@ func TestOnlySweepsOfLoadHaveCurves(t *testing.T) {
 		}
 	}
 }
+
+// TestCurvesComeFirst checks that the curves precede the table in both formats, and that only an invalid point is crossed.
+func TestCurvesComeFirst(t *testing.T) {
+	sweep := sampleSweep(t, "nodes=3,5", "rate=100,200")
+	wantInOrder(t, experimentPage(t, sweep), "<b>safety</b>", "p99 response time against throughput", "<b>results</b>")
+	var page strings.Builder
+	if _, err := SweepMarkdown(&page, sweep, "plots"); err != nil {
+		t.Fatal(err)
+	}
+	wantInOrder(t, page.String(), "**safety**", "p99 response time against throughput", "**results**")
+
+	all := sweep.Summarize()
+	for want := range 2 {
+		svg := loadCurves(all, "rate", p99Column).file()
+		if strings.Count(svg, `class="error ink"`) != want || strings.Count(svg, "×") != want {
+			t.Errorf("want %d crosses and their legend in %s", want, svg)
+		}
+		all[1].Reasons = []string{"the rate was not sustained"}
+	}
+}

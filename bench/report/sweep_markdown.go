@@ -22,6 +22,17 @@ func SweepMarkdown(w io.Writer, r *experiment.SweepRecord, dir string) (files ma
 	head, rest := divide(r.Page())
 	leadWithResults(r, head, rest)
 	var b strings.Builder
+	figures := sweepPlots(r.Summarize())
+	if curves := curvePlots(r.Summarize()); curves != nil {
+		if err := takeVerdicts(head).Markdown(&b); err != nil {
+			return nil, err
+		}
+		for i, p := range curves {
+			b.WriteString("\n" + image(fmt.Sprintf("figure-%d.svg", len(figures)+i+1), p.Title, p.file()) + "\n")
+		}
+		b.WriteString("\n")
+		head.Name = "Results"
+	}
 	if err := head.Markdown(&b); err != nil {
 		return nil, err
 	}
@@ -42,7 +53,7 @@ func SweepMarkdown(w io.Writer, r *experiment.SweepRecord, dir string) (files ma
 			b.WriteString("|\n")
 		}
 	}
-	for i, p := range sweepPlots(r.Summarize()) {
+	for i, p := range figures {
 		b.WriteString("\n" + image(fmt.Sprintf("figure-%d.svg", i+1), p.Title, p.file()) + "\n")
 	}
 	b.WriteString("\n")
