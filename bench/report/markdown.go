@@ -5,7 +5,9 @@ import (
 	"io"
 	"strings"
 
+	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/base/plaintext"
+	"github.com/paxbench/paxbench/internal/bench/timeouts"
 )
 
 // Markdown writes the runs as a CI step summary. If there are several, it writes a summary table followed by a
@@ -17,6 +19,13 @@ func Markdown(w io.Writer, runs []Run) error {
 	var b strings.Builder
 	all := compare(runs)
 	fmt.Fprintf(&b, "## paxbench: %d results\n\n%s\n", len(runs), all.Markdown())
+	var results []*result.Result
+	for _, run := range runs {
+		results = append(results, run.Result)
+	}
+	if why := timeouts.Conflict(results); why != "" {
+		fmt.Fprintf(&b, "**timeout**: %s\n\n", why)
+	}
 	for _, run := range runs {
 		fmt.Fprintf(&b, "<details><summary>%s</summary>\n\n", plaintext.HTML(run.Name))
 		if err := run.Result.Page().Markdown(&b); err != nil {

@@ -56,7 +56,7 @@ func TestCurvesComeFirst(t *testing.T) {
 	}
 	wantInOrder(t, page.String(), "**safety**", "p99 response time against throughput", "**results**")
 
-	all := sweep.Summarize()
+	all := sweep.Summarize()[:3] // the last one is invalid
 	for want := range 2 {
 		svg := loadCurves(all, "rate", p99Column).file()
 		if strings.Count(svg, `class="error ink"`) != want || strings.Count(svg, "×") != want {

@@ -39,7 +39,7 @@ func (s *subject) Report(out *result.Result) {
 	}
 	if out.Throughput.Failed+out.Throughput.Unknown > 0 {
 		runner.Note(out, "a call that fails is not repeated, whereas paxbench's own client resends until the timeout, so "+
-			"it leaves fewer operations unanswered in an equally long outage")
+			"it can leave fewer operations unanswered in an equally long outage")
 	}
 	if s.spec.Witnesses {
 		runner.Note(out, "up to one write in %d went to a new key, so that later writes could not hide its loss",

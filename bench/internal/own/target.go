@@ -69,6 +69,9 @@ func dial(ctx context.Context, nodes admin.Nodes, routes map[int][]string, c loa
 				own := own
 				own.Group = wire.GroupID(g + 1)
 				cl, err := dialClient(ctx, own)
+				if errors.Is(err, client.ErrTimeout) && own.Timeout < timeouts.Default {
+					err = fmt.Errorf("%w within %s; if a write takes that long, raise --timeout", err, own.Timeout)
+				}
 				if err != nil {
 					return fmt.Errorf("bench: client %d: %w", c.Part.First+i+1, err)
 				}

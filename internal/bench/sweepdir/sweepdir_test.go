@@ -55,7 +55,7 @@ func TestRead(t *testing.T) {
 	if r, err = Read(dir, func(string, ...any) { warned = true }); err != nil || !warned {
 		t.Fatalf("warned: %t, %v", warned, err)
 	}
-	if got := fmt.Sprint(r.Page().Parts[0].Table.Rows); got != "[[3 200 0 0 ok] [5 200 0 0 ok]]" {
+	if got := fmt.Sprint(r.Page().Parts[0].Table.Rows); got != "[[3 200 0 0 0 ok] [5 200 0 0 0 ok]]" {
 		t.Errorf("the table is %s", got)
 	}
 }

@@ -63,7 +63,7 @@ func (r *Record) Unfair() []table.Part {
 			"says otherwise, send calls to the leader, as paxbench's client does. An application has to do that itself. " +
 			"Spreading the calls over all nodes may give more throughput."},
 		{theirs, outages && p.RequestTimeout > 0, "paxbench may give up before the request timeout: calls in one request " +
-			"share the first one's deadline, and its leader refuses a request that has queued for three quarters of its time."},
+			"share the first one's deadline, and its client and leader drop a queued request that they expect to be late."},
 		{theirs, has(jvm) && p.JVMWarmup > p.Warmup, "ZooKeeper gets a longer warm-up, except in outage runs."},
 		{theirs, reads && weakReads, "paxbench's reads are linearizable, which not every system promises."},
 		{theirs, shared, "The nodes share a disk, which may narrow the differences."},
