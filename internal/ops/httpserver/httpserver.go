@@ -135,8 +135,23 @@ func (l listener) Accept() (net.Conn, error) {
 	}
 	s.crowded.Store(false)
 	c, err := l.Listener.Accept()
-	budget.LimitUnsent(c)
+	if tcp, ok := c.(*net.TCPConn); ok {
+		budget.LimitUnsent(tcp)
+		c = conn{tcp}
+	}
 	return c, err
+}
+
+// conn discards its backlog when it is closed after a failed write. The kernel would keep that for minutes, while no limit
+// counts the connection.
+type conn struct{ *net.TCPConn }
+
+func (c conn) Write(p []byte) (int, error) {
+	n, err := c.TCPConn.Write(p)
+	if err != nil {
+		_ = c.SetLinger(0) // it fails only if the connection is closed
+	}
+	return n, err
 }
 
 func (s *Server) full() bool {

@@ -1,9 +1,12 @@
 package httpserver
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
+	"syscall"
 	"testing"
 	"time"
 
@@ -31,5 +34,9 @@ func TestKernelHoldsLittleForStalledReader(t *testing.T) {
 	fmt.Fprint(c, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 	if n := <-written; n > 512<<10 {
 		t.Errorf("the two sockets have taken %d bytes", n)
+	}
+	testcluster.Eventually(t, "the server closes the connection", func() bool { return s.Conns() == 0 })
+	if _, err := io.Copy(io.Discard, c); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("the kernel has kept the backlog: %v", err)
 	}
 }
