@@ -25,6 +25,11 @@ func TestUpgradeDuringCleanup(t *testing.T) {
 	c := &upgradeCluster{founders(t, 3, 3), testrelease.Build(t, "a479e057"),
 		[]string{"--store", "disk", "--snapshot-bytes", "262144"}}
 	l := c.bootstrapOld()
+	for l.count() < 200 {
+		l.goesOn(t)
+	}
+	l.stop() // the audit expects new keys to have version 1, which a compaction ends; a counter takes over
+	l.done.Wait()
 	addrs := []string{c.addrs[1], c.addrs[2], c.addrs[3]}
 	raw := dialRaw(t, addrs...)
 	store, err := kvclient.Dial(t.Context(), client.Config{Cluster: 7, Addrs: addrs, Timeout: time.Minute})
@@ -63,9 +68,16 @@ func TestUpgradeDuringCleanup(t *testing.T) {
 			round()
 		}
 	})
+	running.Go(func() {
+		for want := int64(1); !over.Load(); want++ {
+			if sum, err := store.Add(t.Context(), "counter", 1); sum != want || err != nil {
+				t.Errorf("the counter is %d after %d increments: %v", sum, want, err)
+				return
+			}
+		}
+	})
 	swap := func(binary string, id wire.NodeID) {
 		c.swap(binary, id)
-		l.goesOn(t)
 		before := rounds.Load()
 		testcluster.Eventually(t, "the cleanup goes on", func() bool { return rounds.Load() > before })
 	}
