@@ -499,3 +499,12 @@ func TestConditionsAfterTheRequest(t *testing.T) {
 	rc.askAgain()
 	expect(t, "requests to the leader alone", sent(r, wire.KindHealRequest), 1)
 }
+
+// TestJoiningNodeExpectsNoWitness checks that a node does not wait for voters that have yet to add it, and so ignore it. An
+// election that has found its addition would wait for its promise.
+func TestJoiningNodeExpectsNoWitness(t *testing.T) {
+	rc := &played(t, "cluster nodes=3; crash node=3; restart node=3 asks connect=100").c.node(3).r.recovery
+	expect(t, "a voter waits", rc.expectsWitness(), true)
+	rc.members.voters = rc.members.voters.without(rc.self)
+	expect(t, "another node waits", rc.expectsWitness(), false)
+}
