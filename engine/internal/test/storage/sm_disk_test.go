@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"strings"
 	"testing"
@@ -9,7 +10,9 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
+	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
+	"github.com/paxbench/paxbench/wire"
 )
 
 // With Save alone, a node would trim its log and then be unable to start.
@@ -118,5 +121,30 @@ func TestOldCommandsKeepTheirOwnTime(t *testing.T) {
 		if booked[1] != 2001 || i == 1 && booked[2] <= 2001 || strings.Count(log.String(), "method SetTime") != i {
 			t.Errorf("start %d: the bookings have the years %v, and the log is:\n%s", i+1, booked, &log)
 		}
+	}
+}
+
+// watchedClose is a store that calls a function when it is closed.
+type watchedClose struct {
+	engine.DiskStateMachine
+	closing func()
+}
+
+func (s watchedClose) Close() error {
+	s.closing()
+	return s.DiskStateMachine.Close()
+}
+
+// A store may take seconds to close. Peers that expect its node to lead wait until they see the transport close.
+func TestTransportClosesBeforeStore(t *testing.T) {
+	var served error
+	c := rig.NewCluster(t, 1, false, func(c *engine.Config) {
+		c.NewStateMachine = func(g wire.GroupID) engine.StateMachine {
+			return watchedClose{rig.NewDiskTally(g), func() { served = c.Transport.Serve(nil) }}
+		}
+	})
+	c.Stop(1)
+	if !errors.Is(served, transport.ErrClosed) {
+		t.Errorf("while the store closes, Serve returns %v", served)
 	}
 }
