@@ -70,6 +70,9 @@ func (n *network) connected(from, to *proc) bool {
 		m = new(handshake) // a copy shares the real node's ID, so do not cache its result
 	} else if m.from != from.runID || m.to != to.runID {
 		*m = handshake{from: from.runID, to: to.runID, due: n.w.now + int64(n.handshakeTime(from.id, to.id))}
+		if n.detour(from.id, to.id) != 0 { // that fault lasts until the handshake has ended
+			n.last = max(n.last, m.due)
+		}
 	}
 	if m.ok || n.w.now < m.due {
 		return m.ok

@@ -104,7 +104,9 @@ func (w *world) endFaults() {
 func (w *world) awaitConnections() {
 	wait := 8 * w.k.RoundTrip
 	absent := w.linksGone || slices.ContainsFunc(w.procs, func(p *proc) bool { return p.lost })
-	if w.k.silentOutages && absent {
+	// A node on an empty directory may exchange no frames until its peers have a leader.
+	empty := slices.ContainsFunc(w.procs, func(p *proc) bool { return p.d != nil && p.lossState.unaware })
+	if empty || w.k.silentOutages && absent {
 		wait = 3 * time.Second * 100 / 95 // by the slowest clock
 	}
 	w.clientsActive = false
