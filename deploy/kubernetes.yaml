@@ -1,4 +1,5 @@
 # A three-node cluster for Kubernetes 1.30 or newer: kubectl apply -f deploy/kubernetes.yaml
+# It has run on no Kubernetes cluster, so try it in staging first.
 # Each pod has a stable name and its own volume. Its IP address may change on every restart.
 apiVersion: v1
 kind: ConfigMap
