@@ -233,7 +233,7 @@ func TestOtherNamespace(t *testing.T) {
 				start(i, "PAXBENCH_PEER_DOMAIN="+d.domain)
 				n.waitHealthy(first)
 			}
-			recipe := codeAfter(t, "operate/deploy.md", "**Clients** connect", "sh")
+			recipe := codeAfter(t, "operate/older-releases.md", "## Kubernetes", "sh")
 			move, ok := strings.CutPrefix(strings.TrimSpace(recipe), "kubectl exec paxbench-1 -- paxbench ")
 			if !ok {
 				t.Fatalf("unknown commands: %s", recipe)
