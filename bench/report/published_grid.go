@@ -15,9 +15,9 @@ const (
 	gridTable = "grid" // the labels of its rows have the form "3 nodes, leader killed"
 	gridTitle = "What does a failed leader cost?"
 	gridWords = "The load is 500 writes per second. Each fault lasts 6 s, and a slow leader has 20 ms added to its links. " +
-		"The histograms pool the response times of all rounds. " + barsNote + " The outage lasts from the fault " +
-		"until the first new write is acknowledged, unless a longer gap between acknowledgements begins during the " +
-		"fault. It is the median of the rounds. A `*` marks a figure with a disturbed round."
+		"The histograms pool the response times of all rounds. " + barsNote + " The " +
+		"[outage](docs/benchmark/faults.md#what-a-fault-costs) is the median of the rounds. A `*` marks a figure with " +
+		"a disturbed round."
 )
 
 // gridPicture draws the rows of the table gridTable, adds the files to plots, and returns the Markdown that shows them.
