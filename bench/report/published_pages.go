@@ -76,6 +76,8 @@ func (p *Published) Fill(document string) (string, error) {
 			return reportBlock(find(p.runs, exampleRun))
 		case "figures":
 			return p.headline(), nil
+		case "headlines":
+			return p.headlinesBlock(), nil
 		case "gains":
 			return p.gainsBlock(), nil
 		case "grid":

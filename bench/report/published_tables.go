@@ -55,7 +55,7 @@ const (
 
 // mainTables are the tables of BENCHMARKS.md.
 var mainTables = []publishedTable{
-	{name: "store", title: "How many writes per second can it handle?", first: "Load",
+	{name: defaultTable, title: defaultTitle, first: "Load",
 		text:    storeWords + fullLoadWords + "The state is in memory unless a row says otherwise.",
 		columns: loadColumns, ratio: opsColumn},
 	{name: "rates", title: "How long does a write take?", first: "Rate",

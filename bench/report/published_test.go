@@ -96,6 +96,18 @@ func TestPublishedIsComplete(t *testing.T) {
 	}
 }
 
+// TestHeadlinesAreOfTheDefaultRun checks that the figures which the README gives for its first command come from runs
+// that differ from it only in their length. Any other flag would make them the figures of another load.
+func TestHeadlinesAreOfTheDefaultRun(t *testing.T) {
+	e, _ := published(t).rowsOf(defaultTable)
+	if e == nil || labelOf(&e.Record.Summaries[0]) != defaultRow {
+		t.Fatalf("the record of the table %q does not begin with the row %q", defaultTable, defaultRow)
+	}
+	if flags := e.Record.Flags[0]; !regexp.MustCompile(`^--warmup \S+ --duration \S+$`).MatchString(flags) {
+		t.Errorf("the row %q was recorded with %q, want only --warmup and --duration", defaultRow, flags)
+	}
+}
+
 // TestPlanFillsTheTables checks that each table gets its rows from one experiment, and that each row has a
 // table. A misspelled name would silently drop a row.
 func TestPlanFillsTheTables(t *testing.T) {

@@ -12,7 +12,7 @@ const DefaultRun = "default"
 
 // parts names the blocks that `make report` generates inside hand-written documents. Each block sits between two marker
 // lines.
-var parts = []string{"run", "figures", "family", "gains", "grid", "method"}
+var parts = []string{"run", "figures", "family", "headlines", "gains", "grid", "method"}
 
 // marks returns the marker lines that enclose the named block.
 func marks(name string) (begin, end string) {
