@@ -76,7 +76,9 @@ func main() {%s}
 func TestReadmeProgram(t *testing.T) {
 	page, err := os.ReadFile("../../README.md")
 	check(t, err)
-	binary := compile(t, ".", fmt.Sprintf(readmeFrame, regexp.MustCompile("(?s)```go(.*?)```").FindSubmatch(page)[1]))
+	source := fmt.Sprintf(readmeFrame, regexp.MustCompile("(?s)```go(.*?)```").FindSubmatch(page)[1])
+	t.Run("go get", func(t *testing.T) { checkGoGet(t, page, source) })
+	binary := compile(t, ".", source)
 	addrs := freeAddrs(t)
 	run := func(id string) *process { return launch(t, binary, append([]string{id}, addrs...)...) }
 	awaitAnswers := func(p *process) {
