@@ -21,9 +21,9 @@ func TestOtherValueIsNotAcknowledged(t *testing.T) {
 		var outcomes errorList
 		f.submit(t, &outcomes)
 		f.Iterate(false)
-		c := paxos.Chosen{Slot: f.inflights.first().Slot, Ballot: f.ballot, Frame: wire.Get(0)}
+		c := paxos.Chosen{Slot: f.proposer.inflights.first().Slot, Ballot: f.ballot, Frame: wire.Get(0)}
 		edit(&c)
-		if f.dispatchChosen([]paxos.Chosen{c}); !slices.Equal(outcomes, errorList{api.ErrUnknown}) {
+		if f.applyChosen([]paxos.Chosen{c}); !slices.Equal(outcomes, errorList{api.ErrUnknown}) {
 			t.Errorf("%s: outcomes %v", name, outcomes)
 		}
 	}

@@ -61,7 +61,7 @@ type event struct {
 
 // put queues an event and wakes the loop. It returns false if the loop has stopped.
 func (l *Loop) put(e event) bool {
-	ok := l.mailbox.PutUrgent(e)
+	ok := l.inbox.mailbox.PutUrgent(e)
 	l.wake()
 	return ok
 }
@@ -69,7 +69,7 @@ func (l *Loop) put(e event) bool {
 // putCommands is like put for an event with new commands. It does not wake a leader that could only queue them, because
 // its window is full, or it waits for more clients or the batch interval. A vote, the last client or a timer wakes it.
 func (l *Loop) putCommands(e event) bool {
-	ok := l.mailbox.PutUrgent(e)
+	ok := l.inbox.mailbox.PutUrgent(e)
 	if e.kind == eventPropose && l.shared.growth.takes(e.block) {
 		return ok
 	}
@@ -102,7 +102,7 @@ func (l *Loop) wake() {
 	}
 }
 
-// takeEvents empties the mailbox into l.events. It clears the flags first. A caller that has seen one of them set, and so
+// takeEvents empties the mailbox into l.inbox.events. It clears the flags first. A caller that has seen one of them set, and so
 // has not woken the loop, has therefore queued its event in time for this iteration.
 func (l *Loop) takeEvents() {
 	s := &l.shared
@@ -114,21 +114,22 @@ func (l *Loop) takeEvents() {
 	if s.spareVotes.Load() != 0 {
 		s.spareVotes.Store(0)
 	}
-	l.events = l.mailbox.Swap(l.events)
+	l.inbox.events = l.inbox.mailbox.Swap(l.inbox.events)
 }
 
 // postponeEvents publishes which events can wait for the next iteration. It does so only for a leader that is not
 // quiescent, which has another iteration when its next heartbeat is due.
 func (l *Loop) postponeEvents() {
-	if !l.leading || l.quiescent || !l.core.Steady() {
+	if !l.leading() || l.quiescence.idle || !l.core.Steady() {
 		return
 	}
 	l.shared.spareVotes.Store(uint64(l.chosen))
-	if l.pacer.intervalWait(l.now) > 0 {
-		l.shared.growth.set(l.pacer.growth())
+	pacer := &l.proposer.pacer
+	if pacer.intervalWait(l.now) > 0 {
+		l.shared.growth.set(pacer.growth())
 		return
 	}
-	if n := l.pacer.spareBlocks(l.now); n > 0 {
+	if n := pacer.spareBlocks(l.now); n > 0 {
 		l.shared.spareBlocks.Store(n)
 	}
 }
@@ -155,8 +156,8 @@ func (l *Loop) Due() bool { return l.shared.woken.Load() }
 
 // Waiting returns the number of queued events, single commands and local reads.
 func (l *Loop) Waiting() int {
-	items, _ := l.mailbox.Len()
-	return items + l.gatherer.Len() + l.requests.Unsealed()
+	items, _ := l.inbox.mailbox.Len()
+	return items + l.singles.gatherer.Len() + l.requests.Unsealed()
 }
 
 // Receive queues a peer's frame of the given kind and takes over the reference to it. It drops the frame if the mailbox
@@ -178,7 +179,7 @@ func (l *Loop) putFrame(kind wire.Kind, f *wire.Buffer) bool {
 	if !ok {
 		return false
 	}
-	if !l.mailbox.Put(event{kind: eventFrame, frame: f, cost: cost}, f.Cap()) {
+	if !l.inbox.mailbox.Put(event{kind: eventFrame, frame: f, cost: cost}, f.Cap()) {
 		l.memory.inbox.Release(cost)
 		return false
 	}
@@ -226,7 +227,7 @@ func (l *Loop) Go(cmd []byte, epoch wire.Ballot, done api.CommandDone) error {
 	if !l.requests.Admit(cost) {
 		return api.ErrBusy
 	}
-	first, ok := l.gatherer.Add(cmd, epoch, done, cost)
+	first, ok := l.singles.gatherer.Add(cmd, epoch, done, cost)
 	if !ok {
 		l.requests.Release(cost)
 		return api.ErrClosed
@@ -262,7 +263,7 @@ func (l *Loop) Transfer(to wire.NodeID, started func(error)) bool {
 
 // HandOver asks a degraded leader to hand over to a peer. The request is dropped if the mailbox is full.
 func (l *Loop) HandOver(to wire.NodeID, reason string) {
-	l.mailbox.Put(event{kind: eventHandOver, peer: to, why: reason}, 1)
+	l.inbox.mailbox.Put(event{kind: eventHandOver, peer: to, why: reason}, 1)
 	l.wake()
 }
 
@@ -274,7 +275,7 @@ func (l *Loop) Retire(started func(error)) bool {
 
 // PeerGone reports that a peer's process may have exited. This is only a hint, and is dropped if the mailbox is full.
 func (l *Loop) PeerGone(id wire.NodeID) {
-	l.mailbox.Put(event{kind: eventGone, peer: id}, 1)
+	l.inbox.mailbox.Put(event{kind: eventGone, peer: id}, 1)
 	l.wake()
 }
 

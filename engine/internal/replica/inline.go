@@ -16,21 +16,34 @@ const (
 // loneStreak is how many requests in a row must have had the group to themselves.
 const loneStreak = 8
 
-// countRequests decides in each iteration whether requests come one at a time.
-func (l *Loop) countRequests() {
-	if queued, _ := l.batcher.Len(); l.arrived > 1 || queued+l.inflights.len()+len(l.reads) > 1 {
-		l.lone = 0
+// streak finds out whether requests come one at a time.
+type streak struct {
+	arrived int // commands and queries in the current iteration
+	length  int // requests in a row that had the group to themselves, up to loneStreak
+}
+
+// update ends an iteration after which the given number of blocks, batches and reads is pending.
+func (s *streak) update(pending int) {
+	if s.arrived > 1 || pending > 1 {
+		s.length = 0
 	} else {
-		l.lone = min(l.lone+l.arrived, loneStreak)
+		s.length = min(s.length+s.arrived, loneStreak)
 	}
-	l.arrived = 0
-	if lone := l.lone == loneStreak; lone != l.shared.lone.Load() {
+	s.arrived = 0
+}
+
+func (s *streak) lone() bool { return s.length == loneStreak }
+
+// countRequests publishes in each iteration whether requests come one at a time.
+func (l *Loop) countRequests() {
+	l.streak.update(l.proposer.queued() + l.proposer.inFlight() + len(l.reads.pending))
+	if lone := l.streak.lone(); lone != l.shared.lone.Load() {
 		l.shared.lone.Store(lone)
 	}
 }
 
 // ExpectsBursts reports whether this node builds batches, and recent requests have come several at a time.
-func (l *Loop) ExpectsBursts() bool { return l.leading && l.lone < loneStreak }
+func (l *Loop) ExpectsBursts() bool { return l.leading() && !l.streak.lone() }
 
 // Claim reports whether the caller should run the iteration for a frame of the given kind. If so, wakeups are deferred
 // until it calls RunClaimed, and it must not block in between. Only a connection's reader may claim a loop. Another

@@ -8,7 +8,7 @@ import "github.com/paxbench/paxbench/engine/paxos"
 func (l *Loop) Core() *paxos.Replica { return l.core }
 
 // Quiescent reports whether the group is idle and so needs no ticks.
-func (l *Loop) Quiescent() bool { return l.quiescent }
+func (l *Loop) Quiescent() bool { return l.quiescence.idle }
 
 // FlushDue reports whether output is waiting for Flush.
 func (l *Loop) FlushDue() bool { return len(l.out.frames)+len(l.out.work) > 0 }
@@ -16,7 +16,10 @@ func (l *Loop) FlushDue() bool { return len(l.out.frames)+len(l.out.work) > 0 }
 // Overlooked reports whether the loop has missed a wakeup, which is a bug. In that state, commands are ready to be
 // proposed, but nothing will run the loop before the next tick.
 func (l *Loop) Overlooked() bool {
-	return l.waits() && l.held == nil && !l.overloaded() && !l.starved && !l.Due()
+	if !l.batchDue() || l.Due() {
+		return false
+	}
+	return !l.proposer.holds() && !l.proposer.starved && !l.overloaded()
 }
 
 // Usage holds the sizes of a loop's bounded queues.
@@ -26,6 +29,10 @@ type Usage struct {
 
 // Usage returns the current sizes.
 func (l *Loop) Usage() Usage {
-	items, bytes := l.mailbox.Len()
-	return Usage{items, bytes, l.batcher.Held(), l.inflights.len(), len(l.reads)}
+	items, bytes := l.inbox.mailbox.Len()
+	u := Usage{MailboxItems: items, MailboxBytes: bytes, Inflights: l.proposer.inFlight(), ReadBatches: len(l.reads.pending)}
+	if l.leading() {
+		u.BatcherBytes = l.proposer.batcher.Held()
+	}
+	return u
 }

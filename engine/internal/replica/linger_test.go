@@ -51,7 +51,7 @@ func (c *caller) send(open bool) {
 // it. It returns the latencies and the number of slots of the second half. Callers without sessions are never awaited.
 func runCallers(t *testing.T, n int, sessions bool, next func(i int, now int64) int64) ([]time.Duration, int) {
 	f := newFixture(t, 0)
-	f.shared.window.Store(1)
+	f.SetWindow(1)
 	var took []time.Duration
 	callers := make([]*caller, n)
 	for i := range callers {

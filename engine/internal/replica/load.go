@@ -26,33 +26,34 @@ const paceMax = 8
 // Quiescent followers rely on the Monitor instead, and the others still get three heartbeats per election timeout.
 func (l *Loop) pace() int {
 	factor := min(1+int(l.c.Load.groups.Load())/l.c.BusyGroups, paceMax)
-	if factor == 1 || !l.mayPace || l.monitor.NeedsHeartbeats() {
+	if factor == 1 || !l.load.mayPace || l.monitor.NeedsHeartbeats() {
 		return 1
 	}
 	return factor
 }
 
-// noteBehind records whether this group is catching up.
-func (l *Loop) noteBehind(behind bool) {
-	switch {
-	case behind == l.memory.behind:
-	case behind:
-		l.c.Load.behind.Inc()
-	default:
-		l.c.Load.behind.Dec()
-	}
-	l.memory.behind = behind
+// loadShare is one group's part of its node's Load.
+type loadShare struct {
+	node    *Load
+	busy    bool // the group is counted in node.groups
+	behind  bool // the group is counted in node.behind
+	mayPace bool // at the last tick, it led, and all peers tolerated rare heartbeats
 }
 
-// updateLoad records whether this group has batches in flight.
-func (l *Loop) updateLoad() {
-	switch busy := l.inflights.len() > 0; {
-	case busy == l.busy:
-	case busy:
-		l.busy = true
-		l.c.Load.groups.Inc()
+// setBusy records whether the group has batches in flight.
+func (s *loadShare) setBusy(busy bool) { countIn(&s.node.groups, &s.busy, busy) }
+
+// setBehind records whether the group is catching up.
+func (s *loadShare) setBehind(behind bool) { countIn(&s.node.behind, &s.behind, behind) }
+
+// countIn sets a group's flag, and keeps total equal to the number of groups that have it set.
+func countIn(total *atomic.Int32, flag *bool, value bool) {
+	switch {
+	case value == *flag:
+	case value:
+		total.Inc()
 	default:
-		l.busy = false
-		l.c.Load.groups.Dec()
+		total.Dec()
 	}
+	*flag = value
 }

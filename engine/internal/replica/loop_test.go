@@ -135,7 +135,7 @@ func newFixture(t *testing.T, lease time.Duration) *fixture {
 		Load: &Load{}, Requests: requests, Applier: f.applier, Snapshots: snapshots, Log: log, Stages: Stages{s, s, s, s, s},
 	}, s, s, nil)
 	f.Start(paxos.New(pc, paxos.NewState(0)), 0)
-	for i := 0; !f.leading; i++ {
+	for i := 0; !f.leading(); i++ {
 		if i == 1000 {
 			t.Fatalf("no leader: %+v", f.core.Status())
 		}
@@ -332,7 +332,7 @@ func TestLateVoteWakesOnlyAnIdleLeader(t *testing.T) {
 		f := newFixture(t, 0)
 		if f.Iterate(false); quiescent {
 			f.takeEvents()
-			f.quiescent = true
+			f.quiescence.idle = true
 			f.postponeEvents()
 		}
 		vote := wire.Message{Kind: wire.KindAccepted, Group: 1, From: 2, Ballot: f.ballot, Slot: f.chosen, Count: 1}
@@ -349,8 +349,8 @@ func TestGatherLeavesNoEmptyBlock(t *testing.T) {
 	var outcomes errorList
 	f.submit(t, &outcomes)
 	f.submit(t, &outcomes)
-	if f.gather(2); len(f.gathered) != 0 {
-		t.Errorf("a block of %d commands is left", f.gathered[0].Len())
+	if f.singles.take(2, f.requests, f.admitGathered); len(f.singles.blocks) != 0 {
+		t.Errorf("a block of %d commands is left", f.singles.blocks[0].Len())
 	}
 	f.Shutdown()
 }

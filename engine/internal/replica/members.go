@@ -10,6 +10,13 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
+// membership is the loop's state for changes of the members.
+type membership struct {
+	changing    *changeRequest // the change in progress, or nil
+	roster      roster
+	prepareSeen bool // a Prepare has arrived since the start; see declinesVote
+}
+
 // changeRequest is a requested membership change and the callback that receives its outcome.
 type changeRequest struct {
 	change paxos.Change
@@ -18,7 +25,7 @@ type changeRequest struct {
 
 // change validates a membership change and submits it to the core.
 func (l *Loop) change(q *changeRequest) {
-	if l.leading {
+	if l.leading() {
 		if err := l.cluster.CheckChange(q.change); err != nil {
 			q.done(err)
 			return
@@ -31,7 +38,7 @@ func (l *Loop) change(q *changeRequest) {
 		errors.As(err, &no)
 		q.done(&api.MembersError{Reason: no.Reason})
 	case outcome == paxos.Taken:
-		l.changing = q
+		l.members.changing = q
 		l.shared.changing.Store(&q.change)
 	case outcome == paxos.NotLeader:
 		id := wire.NodeID(l.core.Status().Leader)
@@ -62,7 +69,7 @@ func (l *Loop) cancelsJoin(ch paxos.Change) bool {
 	if ch.Remove == 0 || ch != (paxos.Change{Remove: ch.Remove}) {
 		return false
 	}
-	if q := l.changing; q != nil {
+	if q := l.members.changing; q != nil {
 		return max(q.change.Add.Node, q.change.Promote) == ch.Remove
 	}
 	return l.cluster.Joining(ch.Remove)
@@ -70,13 +77,13 @@ func (l *Loop) cancelsJoin(ch paxos.Change) bool {
 
 // checkReach starts the check for which the core holds the change in progress.
 func (l *Loop) checkReach(m wire.Member) {
-	q := l.changing
+	q := l.members.changing
 	l.cluster.CheckReach(m, func(refusal string) { l.put(event{kind: eventReached, change: q, why: refusal}) })
 }
 
 // reached passes the result of checkReach to the core, unless request q has ended meanwhile.
 func (l *Loop) reached(q *changeRequest, refusal string) {
-	if l.changing == q {
+	if l.members.changing == q {
 		l.controls.ReleaseChange(refusal)
 	}
 }
@@ -88,16 +95,16 @@ func (l *Loop) reached(q *changeRequest, refusal string) {
 // A candidate must get an answer, but only a heartbeat tells it from a leader. After a restart, a Prepare may arrive
 // before the first heartbeat, so the first one is ignored. Its sender repeats it.
 func (l *Loop) declinesVote(m *wire.Message) bool {
-	first := !l.prepareSeen
-	l.prepareSeen = true
+	first := !l.members.prepareSeen
+	l.members.prepareSeen = true
 	return l.cluster.AnyRecovering() && !slices.Contains(l.Members().Voters, l.c.Node) &&
 		(first || l.core.Status().Ballot == m.Ballot)
 }
 
 // changed completes the membership change in progress, if any, with err.
 func (l *Loop) changed(err error) {
-	if q := l.changing; q != nil {
-		l.changing = nil
+	if q := l.members.changing; q != nil {
+		l.members.changing = nil
 		l.shared.changing.Store(nil)
 		q.done(err)
 	}
@@ -122,7 +129,7 @@ func (l *Loop) membersEvent(e *paxos.Event) bool {
 		l.log.Warn("members not changed", "reason", e.Reason, "slot", uint64(e.Slot))
 		if e.Slot != 0 {
 			l.changed(fmt.Errorf("%w: %s", api.ErrUnknown, e.Reason))
-		} else if !l.leading { // the next leader may succeed
+		} else if !l.leading() { // the next leader may succeed
 			l.changed(fmt.Errorf("%w: %w", &api.MembersError{Reason: e.Reason}, api.ErrNotLeader))
 		} else {
 			l.changed(&api.MembersError{Reason: e.Reason})
@@ -150,14 +157,14 @@ type roster struct {
 // snapshot. It must run before messages are sent, because the node drops snapshot chunks from any sender that is not in
 // the published list.
 func (l *Loop) noteMembers() {
-	if l.roster != (roster{l.core.Roster(), l.installed}) {
+	if l.members.roster != (roster{l.core.Roster(), l.installed}) {
 		l.publishMembers(l.core.Memberships())
 	}
 }
 
 // publishMembers makes the core's view of the members available to other goroutines.
 func (l *Loop) publishMembers(h paxos.Memberships) {
-	l.roster = roster{l.core.Roster(), l.installed}
+	l.members.roster = roster{l.core.Roster(), l.installed}
 	now := &Members{h, l.core.Senders(nil), l.core.Voters(nil), l.core.Changed()}
 	l.cluster.MembersChanged(l.shared.members.Swap(now), now)
 }

@@ -17,7 +17,6 @@ type memory struct {
 
 	taken int64 // values from peers that the core has stored in this iteration, and that no account has yet
 
-	behind    bool     // this group is counted in Load.behind
 	reserveAt wire.LSN // no further slot is taken beyond Config.SyncBacklog until this record is durable
 }
 
@@ -71,17 +70,17 @@ func (l *Loop) overloaded() bool {
 	return l.room() <= 0 || l.SyncBacklog() > l.c.SyncBacklog || l.ApplyBacklog() > l.c.ApplyBacklog
 }
 
-// usesReserve reports whether an overloaded group takes l.msg anyway, from the disk's reserve. It does so for an election
+// usesReserve reports whether an overloaded group takes m anyway, from the disk's reserve. It does so for an election
 // or a recovery, and for the first slot after the chosen prefix, which values for later slots could keep out forever.
-func (l *Loop) usesReserve() bool {
+func (l *Loop) usesReserve(m *wire.Message) bool {
 	disk := &l.memory.sync
 	if max(disk.Room(), disk.Part.Limit()-disk.Part.Used()) <= l.memory.taken {
 		return false
 	}
-	if l.msg.Kind == wire.KindPrepare || l.msg.Kind == wire.KindHealRequest {
+	if m.Kind == wire.KindPrepare || m.Kind == wire.KindHealRequest {
 		return l.SyncBacklog() <= l.c.SyncBacklog
 	}
-	if l.msg.Slot != l.core.Status().Chosen+1 || l.applyRoom() <= l.memory.taken || l.core.Replaying() {
+	if m.Slot != l.core.Status().Chosen+1 || l.applyRoom() <= l.memory.taken || l.core.Replaying() {
 		return false
 	}
 	if l.SyncBacklog() <= l.c.SyncBacklog {
@@ -118,7 +117,7 @@ func (l *Loop) chargeMemory() {
 
 // awaitApplied makes sure that a quiescent group runs once more when its slots are applied, if it must then evict them.
 func (l *Loop) awaitApplied() {
-	if !l.quiescent || l.chosen <= l.applied || l.core.ChosenBytes(l.applied+1, l.chosen) <= l.c.Budget.Tail(l.c.TailBytes) {
+	if !l.quiescence.idle || l.chosen <= l.applied || l.core.ChosenBytes(l.applied+1, l.chosen) <= l.c.Budget.Tail(l.c.TailBytes) {
 		return
 	}
 	l.applier.ReportProgress()
@@ -128,10 +127,4 @@ func (l *Loop) awaitApplied() {
 }
 
 // chargeBatches charges the commands that the loop has taken from its mailbox and has not proposed.
-func (l *Loop) chargeBatches() {
-	bytes := l.batcher.Held()
-	if l.held != nil {
-		bytes += l.held.Len()
-	}
-	l.memory.batches.Set(int64(bytes))
-}
+func (l *Loop) chargeBatches() { l.memory.batches.Set(int64(l.proposer.waitingBytes())) }

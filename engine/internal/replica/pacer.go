@@ -6,7 +6,6 @@ import (
 
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/linger"
 	"github.com/paxbench/paxbench/engine/internal/pacing"
 	"github.com/paxbench/paxbench/engine/internal/request"
@@ -15,23 +14,17 @@ import (
 
 // A pacer decides when a batch leaves. The method hold has all rules, and packages pacing and linger give the reasons.
 type pacer struct {
-	// The pacer only reads these.
-	c           *Config
-	batcher     *batching.Batcher[api.Completion]
-	inflights   *inflightQueue
-	fixedWindow *aligned.Int64 // 0 if the window adapts
-	congested   func() bool    // the links to a quorum are full
+	window    *window
+	gate      *pacing.Gate
+	bytesMax  int                               // of a batch, or 0 for the default
+	batcher   *batching.Batcher[api.Completion] // only read
+	inflights *inflightQueue                    // only read
+	congested func() bool                       // the links to a quorum are full
 
-	pacerState
-}
-
-// pacerState is what a pacer has learned during the current leadership.
-type pacerState struct {
-	gate     pacing.GateState // as of the start of this iteration, or its last batch
-	meter    pacing.Meter
-	peak     pacing.Peak
-	linger   linger.Tracker
-	lockstep linger.Lockstep
+	gateState pacing.GateState // as of the start of this iteration, or its last batch
+	peak      pacing.Peak
+	linger    linger.Tracker
+	lockstep  linger.Lockstep
 
 	commands   int              // number of commands that have arrived since the last batch
 	queuedAt   int64            // when the first of them was queued
@@ -73,7 +66,7 @@ func (p *pacer) hold(now int64) (why hold, until int64) {
 	if wait := p.lockstepWait(now); wait > 0 {
 		return holdClients, now + wait
 	}
-	if at, ok := p.batcher.Deadline(); ok && !p.batcher.Ready(now, p.inflights.len(), p.c.Window) {
+	if at, ok := p.batcher.Deadline(); ok && !p.batcher.Ready(now, p.inflights.len(), p.window.max) {
 		return holdDelay, at
 	}
 	return holdNone, now
@@ -103,22 +96,25 @@ func (p *pacer) deadline(now int64, gathering bool) (at int64, ok bool) {
 	return until, until > now
 }
 
+// readGate takes the state of the node's gate, by which all decisions are made until the next call.
+func (p *pacer) readGate() { p.gateState = p.gate.State() }
+
 // intervalWait returns how much longer the batch waits for the node's batch interval.
 func (p *pacer) intervalWait(now int64) int64 {
 	queued, _ := p.batcher.Len() // the counted commands may have expired
-	if p.gate.Interval == 0 || p.commands == 0 || queued == 0 {
+	if p.gateState.Interval == 0 || p.commands == 0 || queued == 0 {
 		return 0
 	}
 	if commands, bytes := p.growth(); commands <= 0 || bytes <= 0 {
 		return 0
 	}
-	return p.gate.Wait(now, p.queuedAt)
+	return p.gateState.Wait(now, p.queuedAt)
 }
 
 // growth returns how many more commands, or bytes, end the batch's wait for the interval.
 func (p *pacer) growth() (commands, bytes int) {
 	most := p.crowd()
-	if !p.c.Gate.Fixed() {
+	if !p.gate.Fixed() {
 		most = min(most, p.peak.Commands())
 	}
 	return most - p.commands, p.largeBytes() - p.bytes()
@@ -136,9 +132,10 @@ func (p *pacer) lockstepWait(now int64) int64 {
 }
 
 // paced reports whether the measured pace applies to the next batch.
-func (p *pacer) paced() bool { return p.fixedWindow.Load() == 0 && p.bytes() < p.largeBytes() }
+func (p *pacer) paced() bool { return p.window.adapts() && !p.large() }
 
-func (p *pacer) pace() pacing.Pace { return p.meter.Pace(p.c.Window, p.c.Load.roundTrip.Load()) }
+// large reports whether the waiting commands make a large batch.
+func (p *pacer) large() bool { return p.bytes() >= p.largeBytes() }
 
 // bytes returns the size of the waiting commands.
 func (p *pacer) bytes() int {
@@ -148,7 +145,7 @@ func (p *pacer) bytes() int {
 
 // largeBytes returns the size of a large or a full batch.
 func (p *pacer) largeBytes() int {
-	return min(cmp.Or(p.c.Batching.BytesMax, pacing.LargeBytes), pacing.LargeBytes)
+	return min(cmp.Or(p.bytesMax, pacing.LargeBytes), pacing.LargeBytes)
 }
 
 // slotDue reports whether the next slot may be used now.
@@ -159,16 +156,11 @@ func (p *pacer) slotTime(now int64) int64 {
 	if !p.paced() || now < p.sentAt { // a simulated clock may jump back
 		return now
 	}
-	return p.sentAt + p.pace().Gap(p.inflights.len())
+	return p.sentAt + p.window.pace().Gap(p.inflights.len())
 }
 
 // slots returns how many slots may be in flight if the links have room.
-func (p *pacer) slots() int {
-	if p.paced() {
-		return p.pace().Slots
-	}
-	return cmp.Or(int(p.fixedWindow.Load()), p.c.Window)
-}
+func (p *pacer) slots() int { return p.window.slots(p.large()) }
 
 // congestedSlots is the number of slots that a group may have in flight even if the links are full. So no group starves,
 // a link has a frame to go on with, and a vote is always due that will wake the loop.
@@ -178,7 +170,7 @@ const congestedSlots = 2
 // batcher, where they form larger batches, expire, or are refused as busy.
 func (p *pacer) windowHold() hold {
 	switch n := p.inflights.len(); {
-	case n >= p.c.Window:
+	case n >= p.window.max:
 		return holdWindow
 	case n >= p.slots():
 		return holdPipeline
@@ -201,12 +193,12 @@ func (p *pacer) spareBlocks(now int64) int32 {
 const lingerBytes = 4 << 10
 
 // queued records that a client's block, which arrived at the given time, has been queued.
-func (p *pacer) queued(now int64, b wire.Block, arrived int64) {
+func (p *pacer) queued(now int64, b wire.Block, arrived int64, portion int) {
 	if p.commands == 0 {
 		p.queuedAt = now
 	}
 	p.commands += b.Count()
-	p.portion = p.c.Applier.Portion()
+	p.portion = portion
 	p.peak.Note(p.commands + p.inflights.commands)
 	p.lockstep.Arrived(b.Count(), arrived)
 	p.linger.Arrived(uint64(b.Session()), arrived)
@@ -229,14 +221,14 @@ func (p *pacer) sent(now int64, f *request.Inflight, bytes int) {
 	p.wasLarge = f.Full || bytes >= p.largeBytes()
 	p.linger.Sent(now)
 	p.peak.Sent()
-	p.c.Gate.Pass(now)
-	p.gate = p.c.Gate.State()
+	p.gate.Pass(now)
+	p.readGate()
 }
 
 // chosen measures a batch that has been chosen, and starts the wait for its clients.
 func (p *pacer) chosen(now int64, f *request.Inflight, lastSync int64) {
-	p.meter.Chosen(f.Learned-f.Proposed, lastSync)
-	latency, sync := p.meter.Times()
+	p.window.meter.Chosen(f.Learned-f.Proposed, lastSync)
+	latency, sync := p.window.meter.Times()
 	p.lockstep.Replied(f.Commands, now, latency, sync)
 	slots := p.slots()
 	if p.windowHold() == holdLink {

@@ -2,6 +2,8 @@ package replica
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -9,62 +11,119 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// askReads requests a single read index from the core for all queries received in this iteration.
-func (l *Loop) askReads() {
-	if len(l.asked) == 0 {
-		return
-	}
-	if b := l.reads[l.token]; b != nil && plant.Is(plant.ReadJoinsEarlier) {
-		b.Queries = append(b.Queries, l.asked...)
-		l.asked = l.asked[:0]
-		return
-	}
-	l.token++
-	outcome := paxos.NotLeader
-	if l.leading {
-		outcome = l.core.Read(l.token)
-	} else if l.host.ServesFollowers(l.core.Status().Leader) { // handle has admitted only queries for any node
-		outcome = l.core.ReadIndex(l.token)
-	}
-	if outcome == paxos.Taken {
-		b := request.GetReadBatch()
-		b.Queries, b.Epoch = append(b.Queries, l.asked...), l.ballot
-		l.reads[l.token] = b
-	} else {
-		status := l.notLeading()
-		if outcome == paxos.Busy {
-			status = wire.StatusBusy
-		}
-		for _, q := range l.asked {
-			q.Fail(l.requests, status)
-		}
-	}
-	clear(l.asked)
-	l.asked = l.asked[:0]
+// reads holds linearizable queries until a quorum has confirmed their read index. All queries of an iteration share one
+// request to the core.
+type reads struct {
+	requests *request.Tracker
+
+	arrived []*request.Query              // in the current iteration
+	pending map[uint64]*request.ReadBatch // by token; bounded by Limits.ClientBytes
+	token   uint64                        // of the last request
 }
 
-// readReady passes queries whose read index is confirmed to the applier, which answers them once that slot is applied.
-func (l *Loop) readReady(r paxos.ReadReady) {
-	b := l.reads[r.Token]
+// add takes a query, or fails it and returns false if it has expired.
+func (r *reads) add(q *request.Query, now int64) bool {
+	if q.Expired(now) {
+		r.requests.Count.Expired.Inc()
+		q.Fail(r.requests, wire.StatusExpired)
+		return false
+	}
+	if !plant.Is(plant.ReadJoinsEarlier) {
+		q.Seal()
+	}
+	q.Since = now
+	r.arrived = append(r.arrived, q)
+	return true
+}
+
+// ask requests a read index for the queries that have arrived, by calling readIndex. They fail with the status that it
+// returns, unless that is StatusOK.
+func (r *reads) ask(epoch wire.Ballot, readIndex func(token uint64) wire.Status) {
+	if len(r.arrived) == 0 {
+		return
+	}
+	if b := r.pending[r.token]; b != nil && plant.Is(plant.ReadJoinsEarlier) {
+		b.Queries = append(b.Queries, r.arrived...)
+		r.arrived = r.arrived[:0]
+		return
+	}
+	r.token++
+	if status := readIndex(r.token); status != wire.StatusOK {
+		r.failArrived(status)
+		return
+	}
+	b := request.GetReadBatch()
+	b.Queries = append(b.Queries, r.arrived...)
+	b.Epoch = epoch
+	r.pending[r.token] = b
+	r.forgetArrived()
+}
+
+// answered takes the core's answer to a request. It returns the confirmed queries, or fails them with the status
+// notLeading and returns nil.
+func (r *reads) answered(answer paxos.ReadReady, now int64, notLeading wire.Status) *request.ReadBatch {
+	b := r.pending[answer.Token]
 	if b == nil {
 		panic("BUG: engine: answer to a read that was not asked")
 	}
-	delete(l.reads, r.Token)
-	if !r.OK {
-		b.Fail(l.requests, l.notLeading())
-		return
+	delete(r.pending, answer.Token)
+	if !answer.OK {
+		b.Fail(r.requests, notLeading)
+		return nil
 	}
-	b.Slot, b.Epoch = r.Slot, cmp.Or(r.Ballot, b.Epoch)
+	b.Slot = answer.Slot
+	b.Epoch = cmp.Or(answer.Ballot, b.Epoch)
 	for _, q := range b.Queries {
-		q.Confirming = l.now - q.Since
-		q.Since = l.now
+		q.Confirming = now - q.Since
+		q.Since = now
 	}
-	l.applier.Reads(b)
+	return b
 }
 
-// publishLease publishes the core's lease. It must be called in every iteration, before the core's messages are sent.
-func (l *Loop) publishLease() {
-	if l.c.Lease > 0 && !plant.Is(plant.LeasePublishedLate) {
-		l.lease.publish(l.core.Lease())
+// close fails all queries.
+func (r *reads) close() {
+	r.failArrived(wire.StatusClosed)
+	for _, token := range slices.Sorted(maps.Keys(r.pending)) { // sorted, to keep simulations deterministic
+		r.pending[token].Fail(r.requests, wire.StatusClosed)
 	}
+}
+
+func (r *reads) failArrived(status wire.Status) {
+	for _, q := range r.arrived {
+		q.Fail(r.requests, status)
+	}
+	r.forgetArrived()
+}
+
+func (r *reads) forgetArrived() {
+	clear(r.arrived)
+	r.arrived = r.arrived[:0]
+}
+
+// admitQuery queues a query, or fails it.
+func (l *Loop) admitQuery(q *request.Query) {
+	if !l.leading() && !q.Anywhere {
+		q.Fail(l.requests, l.notLeading())
+		return
+	}
+	if l.reads.add(q, l.now) {
+		l.streak.arrived += max(q.Count, 1)
+	}
+}
+
+// readIndex asks the core for a read index.
+func (l *Loop) readIndex(token uint64) wire.Status {
+	outcome := paxos.NotLeader
+	if l.leading() {
+		outcome = l.core.Read(token)
+	} else if l.host.ServesFollowers(l.core.Status().Leader) { // admitQuery has admitted only queries for any node
+		outcome = l.core.ReadIndex(token)
+	}
+	switch outcome {
+	case paxos.Taken:
+		return wire.StatusOK
+	case paxos.Busy:
+		return wire.StatusBusy
+	}
+	return l.notLeading()
 }

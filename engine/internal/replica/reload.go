@@ -42,7 +42,7 @@ func (r *reloads) tick() (slow bool) {
 // The keep timer is ignored while subscribers are waiting, because they restart it in every iteration.
 func (l *Loop) reloadsTick() bool {
 	r := &l.reloads
-	keeps := r.keep > 0 && len(l.feeds) == 0
+	keeps := r.keep > 0 && !l.subscribers.any()
 	return r.pause > 0 || r.probeIn > 0 || keeps
 }
 
@@ -86,12 +86,13 @@ func (l *Loop) evict() {
 	}
 }
 
-// park postpones the peer's message l.msg, whose frame is f, until slot s has been read back from disk. If the same
+// park postpones the peer's message m, whose frame is f, until slot s has been read back from disk. If the same
 // peer already has a request of the same kind waiting, the new one replaces it, so that the large response is sent only
 // once.
-func (l *Loop) park(f *wire.Buffer, s wire.Slot) {
-	l.reload(s, l.msg.Kind == wire.KindPrepare)
-	r, m, bytes := &l.reloads, &l.msg, 0
+func (l *Loop) park(m *wire.Message, f *wire.Buffer, s wire.Slot) {
+	l.reload(s, m.Kind == wire.KindPrepare)
+	r := &l.reloads
+	bytes := 0
 	first := m.Kind == wire.KindFetch && m.Slot == m.Chosen+1
 	r.parked = slices.DeleteFunc(r.parked, func(p parked) bool {
 		if p.from == m.From && p.kind == m.Kind && p.first == first && m.Kind != wire.KindAccept {

@@ -30,7 +30,6 @@ type shared struct {
 	leadership      notice.Value[Leadership]
 
 	durable     aligned.Uint64 // sequence number of the last log record synced to disk; written by the syncer
-	window      aligned.Int64  // written by SetWindow
 	lossReports aligned.Uint64 // number of calls to VotesLost
 	wokenAt     aligned.Int64  // when wake asked for the next iteration, or 0
 	nudged      atomic.Bool    // an eventNudge is already in the mailbox; set by Nudge
@@ -129,7 +128,7 @@ func (l *Loop) Window() int { return int(l.shared.windowNow.Load()) }
 func (l *Loop) Spacing() int64 { return l.shared.spacing.Load() }
 
 // SetWindow limits the number of slots in flight to n, capped at Config.Window. If n is 0, the limit adapts.
-func (l *Loop) SetWindow(n int) { l.shared.window.Store(int64(max(0, min(n, l.c.Window)))) }
+func (l *Loop) SetWindow(n int) { l.window.fixed.Store(int64(max(0, min(n, l.c.Window)))) }
 
 // WatchApplier wakes the loop if its applier is busy, and was also busy at the previous call. A group may quiesce before
 // its applier has finished, and without ticks it would never notice a hang.

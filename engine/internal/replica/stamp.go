@@ -3,31 +3,64 @@ package replica
 import (
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/wire"
 )
 
-// mayStamp reports whether the next batch can be proposed with the stamp s.
+// A stamp is the directives with which a batch begins: the time, and the level and version if they rise.
+type stamp struct {
+	encoded []byte
+	blocks  int
+}
+
+// A stamper makes the stamp of each batch.
+type stamper struct {
+	applier  *apply.Applier
+	core     interface{ Status() paxos.Status }
+	cluster  interface{ EntryLevel() int }
+	mode     paxos.Mode
+	wallTime func() int64 // nil if batches get no time
+
+	buffer []byte
+}
+
+// next returns the stamp of the next batch, which is valid until the next call. ok is false if the batch must wait.
+func (t *stamper) next() (s stamp, ok bool) {
+	rise := t.applier.NextStamp()
+	if !t.allows(rise) {
+		return stamp{}, false
+	}
+	s.encoded = t.buffer[:0]
+	if t.wallTime != nil {
+		time := wire.Directive{Kind: wire.DirectiveTime, Value: uint64(t.wallTime())}
+		s.encoded = time.Append(s.encoded, t.cluster.EntryLevel())
+		s.blocks++
+	}
+	if rise.Level != 0 {
+		s.encoded = rise.Append(s.encoded)
+		s.blocks++
+	}
+	t.buffer = s.encoded
+	return s, true
+}
+
+// allows reports whether the next batch can be proposed with the stamp s.
 //
 // A migration that fails in the log stops every replica, after the previous build has been locked out. So a typed state
 // machine first tries it on exactly the state that it will meet, and commands wait meanwhile.
-func (l *Loop) mayStamp(s apply.Stamp) bool {
-	if l.applier.AwaitsVersion(s.Levels) || l.applier.Typed.MustWait(s) {
+func (t *stamper) allows(s apply.Stamp) bool {
+	if t.applier.AwaitsVersion(s.Levels) || t.applier.Typed.MustWait(s) {
 		return false
 	}
-	if !l.applier.Typed.NeedsTrial(s) {
+	if !t.applier.Typed.NeedsTrial(s) {
 		return true
 	}
-	if l.c.Mode != paxos.ModeMulti { // other nodes propose too, so no trial can be exact
-		return l.applier.Typed.Tried(s.Version, false)
+	if t.mode != paxos.ModeMulti { // other nodes propose too, so no trial can be exact
+		return t.applier.Typed.Tried(s.Version, false)
 	}
-	status := l.core.Status()
+	status := t.core.Status()
 	if status.InFlight > 0 {
 		return false
 	}
-	l.applier.ReportProgress()
-	return l.applier.Applied() >= status.Chosen && l.applier.Typed.Tried(s.Version, true)
-}
-
-// Drained reports whether all proposals have been applied, after apply.Typed.BeginClose has ended them.
-func (l *Loop) Drained() bool {
-	return l.shared.drained.Load() && l.applier.Applied() >= l.Status().Chosen
+	t.applier.ReportProgress()
+	return t.applier.Applied() >= status.Chosen && t.applier.Typed.Tried(s.Version, true)
 }

@@ -23,7 +23,7 @@ func (t *ticker) start(now int64, tick time.Duration) {
 
 // NextTick returns the time at which the loop needs an iteration with a tick, or math.MaxInt64 if it is quiescent.
 func (l *Loop) NextTick() int64 {
-	if l.quiescent {
+	if l.quiescence.idle {
 		return math.MaxInt64
 	}
 	return l.clock.at + l.clock.slack*int64(l.c.Tick)
@@ -32,7 +32,7 @@ func (l *Loop) NextTick() int64 {
 // TickDue reports whether the time for NextTick has come.
 func (l *Loop) TickDue() bool {
 	now := l.host.Now()
-	return now >= l.NextTick() || now < l.clock.at && !l.quiescent // a simulated clock may jump back
+	return now >= l.NextTick() || now < l.clock.at && !l.quiescence.idle // a simulated clock may jump back
 }
 
 // makeUpTicks gives the core the ticks that the loop has slept through, except the one at NextTick. If tick is set, it
@@ -81,10 +81,10 @@ func (l *Loop) tick(n int64) {
 
 // planTick decides how long the loop may sleep.
 func (l *Loop) planTick() {
-	if l.quiescent {
+	if l.quiescence.idle {
 		return
 	}
-	if l.leading && l.monitor != nil {
+	if l.leading() && l.monitor != nil {
 		l.core.Pace(l.pace())
 	}
 	l.clock.slack = int64(l.core.Slack())
@@ -99,11 +99,11 @@ func (l *Loop) afterTicks(before uint64) {
 	st := l.core.Status()
 	l.publish(st)
 	l.noteApplier(st.Behind, st.Hung)
-	l.shared.windowNow.Store(int64(l.pacer.slots()))
-	l.mayPace = l.leading && l.monitor != nil && l.monitor.SupportQuiescence(l.monitor.Up())
+	l.shared.windowNow.Store(int64(l.window.slots(l.leading() && l.proposer.pacer.large())))
+	l.load.mayPace = l.leading() && l.monitor != nil && l.monitor.SupportQuiescence(l.monitor.Up())
 	l.proposeUUID()
 	l.checkLogFull()
-	l.noteBehind(st.Heard > st.Chosen)
+	l.load.setBehind(st.Heard > st.Chosen)
 	if before/RoundTripTicks != l.clock.ticks/RoundTripTicks {
 		if d, ok := l.host.RoundTrip(st.Leader); ok { // the election timeout allows for the round trip
 			l.core.RoundTrip(int(d / l.c.Tick))

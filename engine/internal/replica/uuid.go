@@ -8,7 +8,7 @@ import (
 // proposeUUID is called on every tick. On the leader, it proposes a cluster UUID if the log has none yet. Once every
 // member has stored the UUID, it proposes a second entry that confirms it.
 func (l *Loop) proposeUUID() {
-	if !l.leading || l.proposingUUID || l.applier.UUIDConfirmed() {
+	if !l.leading() || l.proposingUUID || l.applier.UUIDConfirmed() {
 		return
 	}
 	number, step := l.cluster.NextUUID()

@@ -14,14 +14,14 @@ type waiting struct {
 	reason *aligned.Uint64 // a field of Counters.Waits
 }
 
-// noteWaits charges the time since the previous iteration to its reason, and finds the reason why pump has now stopped.
+// noteWaits charges the time since the previous iteration to its reason, and finds the reason why batch has now stopped.
 func (l *Loop) noteWaits() {
 	w := &l.waiting
 	if w.blocks > 0 {
 		w.reason.Add(uint64(w.blocks) * uint64(l.now-w.since))
 	}
-	w.blocks, _ = l.batcher.Len()
-	if l.held != nil || l.gathering {
+	w.blocks = l.proposer.queued()
+	if l.proposer.holds() || l.singles.waiting {
 		w.blocks++
 	}
 	if w.blocks > 0 {
@@ -30,6 +30,7 @@ func (l *Loop) noteWaits() {
 	}
 }
 
+// waitReason returns the counter for the blocks that wait now. Only a node that leads has any.
 func (l *Loop) waitReason() *aligned.Uint64 {
 	w := &l.Count.Waits
 	switch {
@@ -37,14 +38,14 @@ func (l *Loop) waitReason() *aligned.Uint64 {
 		return &w.Applier
 	case l.SyncBacklog() > l.c.SyncBacklog:
 		return &w.Disk
-	case l.starved:
+	case l.proposer.starved:
 		return &w.Memory
-	case l.fullSince != 0:
+	case l.logFull.since != 0:
 		return &w.LogFull
-	case l.held != nil || l.core.Yielding():
+	case l.proposer.holds() || l.core.Yielding():
 		return &w.Protocol
 	}
-	switch why, _ := l.pacer.hold(l.now); why {
+	switch why, _ := l.proposer.pacer.hold(l.now); why {
 	case holdInterval:
 		return &w.Interval
 	case holdWindow:
