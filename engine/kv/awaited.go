@@ -54,11 +54,13 @@ func (x *executor) blocker(name []byte, first locks.ID) record {
 }
 
 // checkAwaited proposes to delete r, which may be nil, if it has expired. It returns the time of the next check, unless the key
-// is written before. If the proposal is lost, a tick still deletes the key in its turn.
+// is written before.
 func (x *executor) checkAwaited(r record) (checkAt uint64) {
 	if x.expired(r) {
 		x.propose(appendExpire(nil, r.key()))
-	} else if r != nil && r.deadline() != 0 {
+		return x.now + tickMax // the proposal may be refused or lost
+	}
+	if r != nil && r.deadline() != 0 {
 		return r.deadline()
 	}
 	return math.MaxUint64
