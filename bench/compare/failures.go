@@ -103,6 +103,7 @@ func (r *Report) conclude(s Sets, all attempts, o Options, sliced bool) {
 	}
 	if why := timeouts.Conflict(slices.Concat(all[0], all[1])); why != "" {
 		r.refuse(why)
+		r.checkObjectives(s, o.SLOs) // they judge B alone
 		return
 	}
 	gates := o.gates(all[0])

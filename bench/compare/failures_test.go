@@ -240,3 +240,22 @@ func TestDifferentTimeouts(t *testing.T) {
 		}
 	}
 }
+
+// TestDifferentTimeoutsHideNoMissedObjective checks that B misses an objective whatever A's timeout was.
+func TestDifferentTimeoutsHideNoMissedObjective(t *testing.T) {
+	s := drifting(1, 8, 0)
+	for _, r := range s.B {
+		r.Timeout = 1e9
+		r.Throughput.Unknown = 1e9
+	}
+	slo, err := result.ParseSLO("unanswered<1%")
+	if err != nil {
+		t.Fatal(err)
+	}
+	o := DefaultOptions()
+	o.SLOs = []result.SLO{slo}
+	r, err := Recorded(s.A, s.B, false, o)
+	if err != nil || r.Verdict != result.Missed {
+		t.Errorf("%s: %q, %v", r.Verdict, r.Reasons, err)
+	}
+}
