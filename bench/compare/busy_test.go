@@ -133,3 +133,16 @@ func TestEveryRunFarWorse(t *testing.T) {
 		}
 	}
 }
+
+// TestBusyMachineExplainsAnOpenLoopsMedian checks that an equal build does not fail because its requests queued on a busier
+// runner. In a closed loop nothing queues, so the same median is a regression.
+func TestBusyMachineExplainsAnOpenLoopsMedian(t *testing.T) {
+	for rate, want := range map[float64]bool{0: true, 1000: false} {
+		b := result.Result{Config: result.Config{Rate: rate}}
+		makeBusy(&b)
+		s := Sets{A: slices.Repeat([]*result.Result{{}}, 8), B: slices.Repeat([]*result.Result{&b}, 8)}
+		if got := s.farWorse(metricNamed("p50"), []float64{1}, []float64{30}); got != want {
+			t.Errorf("at the rate %v, B is far worse: %v", rate, got)
+		}
+	}
+}

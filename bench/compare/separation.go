@@ -20,9 +20,12 @@ const (
 func (s *Sets) farWorse(m result.Metric, va, vb []float64) bool {
 	factor := farFactor
 	if s.moreDisturbed(1, m) {
-		// A tail can grow by any factor while a thread waits for a core, so it proves nothing against a quiet baseline.
+		// A wait for a core can lengthen a tail by any factor, and likewise the median of an open loop, whose requests
+		// keep coming. Those prove nothing against a quiet baseline.
+		closedMedian := m.Name == "p50" && s.B[0].Config.Rate == 0
+		bounded := m.Name == throughput || m.Name == "cpu" || closedMedian
 		left := cpuLeft(m, s.B)
-		if left <= 0 || !slices.Contains([]string{throughput, "p50", "cpu"}, m.Name) {
+		if left <= 0 || !bounded {
 			return false
 		}
 		factor = sharedCoreFactor / left
