@@ -3,6 +3,7 @@ package runner
 import (
 	"fmt"
 	"maps"
+	"runtime"
 	"slices"
 	"time"
 
@@ -59,7 +60,7 @@ func (r *Session) assessCPU(out *result.Result) {
 	s := r.window.span
 	s.Others = r.others()
 	if !r.config.nodesHere() {
-		assessGeneratorLimit(out, s, r.env.CPUQuota)
+		assessGeneratorLimit(out, s, r.env.CPUQuota, runtime.GOMAXPROCS(0))
 	}
 	assessSpan(out, "", s)
 	if s.Cores > 0 {
@@ -78,12 +79,13 @@ const quotaPeriod = 100 * time.Millisecond
 
 // assessGeneratorLimit invalidates the run if a CPU limit, which the nodes do not share, stopped the generator for long
 // enough to lower the throughput or to account for p99. Rare stops must not excuse a stall of the cluster.
-func assessGeneratorLimit(out *result.Result, s env.Span, cores float64) {
-	if cores == 0 || s.Throttled <= s.Length/100 {
+func assessGeneratorLimit(out *result.Result, s env.Span, cores float64, threads int) {
+	stopped := s.Throttled / time.Duration(threads) // the kernel counts a stop once for each thread that was running
+	if cores == 0 || stopped <= s.Length/100 {
 		return
 	}
 	exhausted := s.Own.Seconds() > 0.9*cores*s.Length.Seconds()
-	explainsTail := time.Duration(out.Ranked("response").P99) <= 3*min(s.Throttled, quotaPeriod)
+	explainsTail := time.Duration(out.Ranked("response").P99) <= 3*min(stopped, quotaPeriod)
 	if exhausted || explainsTail {
 		out.Validity.Add(reason.GeneratorThrottled.New("generator throttled: its CPU limit of %.3g cores stopped it for "+
 			"%s, summed over the cores; raise that limit, or lower the load", cores, s.Throttled.Round(time.Millisecond)))

@@ -95,9 +95,21 @@ func TestThrottlingExcusesNoStall(t *testing.T) {
 	for used, want := range map[time.Duration]bool{3 * time.Second: false, 10 * time.Second: true} {
 		var out result.Result
 		out.Latency.Response.P99 = 2e9
-		assessGeneratorLimit(&out, env.Span{Length: 10 * time.Second, Throttled: time.Second, Own: used}, 1)
+		assessGeneratorLimit(&out, env.Span{Length: 10 * time.Second, Throttled: time.Second, Own: used}, 1, 2)
 		if out.Validity.Disturbed() != want {
 			t.Errorf("with %v of CPU time: %q", used, out.Validity.Reasons)
+		}
+	}
+}
+
+// TestOneStopOnManyCoresExcusesNothing checks that 7 ms on each of 16 cores do not count as a stop of 112 ms.
+func TestOneStopOnManyCoresExcusesNothing(t *testing.T) {
+	for threads, want := range map[int]bool{1: true, 16: false} {
+		var out result.Result
+		out.Latency.Response.P99 = 250e6
+		assessGeneratorLimit(&out, env.Span{Length: 10 * time.Second, Throttled: 112 * time.Millisecond}, 16, threads)
+		if out.Validity.Disturbed() != want {
+			t.Errorf("with %d threads: %q", threads, out.Validity.Reasons)
 		}
 	}
 }
