@@ -46,10 +46,13 @@ func (n *network) handshakeTime(from, to wire.NodeID) time.Duration {
 func (t *port) DialState(id wire.NodeID) dial.State {
 	p, q := t.p, t.p.w.proc(id)
 	if q == nil || !p.reachesBothWays(q) || !t.dials(id, q.addr) {
-		if p.w.k.silentOutages {
-			return dial.Unknown
+		switch {
+		case !p.w.k.silentOutages:
+			return dial.Refused
+		case (p.id+id)%2 == 0: // on half of the links, a router reports that the host is unreachable
+			return dial.Failed
 		}
-		return dial.Refused
+		return dial.Unknown
 	}
 	if m := &p.w.net.handshakes[p.id-1][id-1]; m.ok && m.from == p.runID && m.to == q.runID {
 		return dial.Connected
