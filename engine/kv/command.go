@@ -241,7 +241,11 @@ func (c *Command) decodeSized(p []byte) (ok bool) {
 	if c.step, p, ok = cleanup.CutHeader(p); !ok || len(c.step.From) > KeyBytesMax {
 		return false
 	}
-	if c.Key, p, ok = cutBytes(p); !ok || len(c.Key) > KeyBytesMax || !c.decodeUpgraded(p) {
+	c.Key, p, ok = cutBytes(p)
+	if !ok || len(c.Key) > KeyBytesMax {
+		return false
+	}
+	if !c.decodeUpgraded(p) {
 		return false
 	}
 	c.level = feature.SizedSteps

@@ -101,7 +101,7 @@ func (r *Replica) onHeartbeat(m *wire.Message, from int) {
 	}
 	ack := wire.Message{Kind: wire.KindHeartbeatAck, Ballot: m.Ballot, Round: m.Round,
 		Chain: r.learner.behindFlag() | r.diskReport()}
-	if r.election.retired { // or a successor that stops too could name this node in turn
+	if r.election.retired { // report as behind, so that a successor that also stops does not choose this node
 		ack.Chain |= behindBit
 	}
 	if !r.learner.hasSpace() {

@@ -80,12 +80,13 @@ func (w *witness) collect(sharedLimit bool) {
 	}
 }
 
-// pause returns the part of a late wake-up that was a pause. The kernel counts the time in which a container's CPU limit
-// stops the whole benchmark as a wait for a core, so that much of the wait is a pause too.
+// pause returns the part of a late wake-up that was a pause. The kernel counts the time in which a CPU limit stops the
+// process as a wait for a core. That time is a pause too if the limit stops the whole benchmark, but not if it stops only
+// the generator.
 func (r report) pause(throttled time.Duration, sharedLimit bool) time.Duration {
-	length := r.Late - max(r.Waited-int64(throttled), 0)
-	if !sharedLimit {
-		length -= int64(throttled)
+	length := r.Late - max(r.Waited, int64(throttled))
+	if sharedLimit {
+		length += int64(throttled)
 	}
 	if length < pauseMin {
 		return 0

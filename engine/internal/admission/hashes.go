@@ -154,11 +154,15 @@ func (h *hashes) seemsWrong(self wire.NodeID) bool {
 	nodes := slices.Collect(maps.Keys(h.samples))
 	matched := h.matched
 	h.mu.Unlock()
+	if !matched {
+		return len(differs) > 0
+	}
 	others := slices.Collect(maps.Keys(differs))
 	for peer, since := range differs {
 		ours, _ := h.tally(self, nodes, since) // includes this node, but no peer that was down by then
-		_, neither := h.tally(peer, others, 1)
-		if theirs := len(others) - neither; !matched || theirs > max(ours, 1) {
+		_, differFromPeer := h.tally(peer, others, 1)
+		theirs := len(others) - differFromPeer
+		if theirs > max(ours, 1) {
 			return true
 		}
 	}

@@ -108,8 +108,11 @@ func (f *follower) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		f.large = f.large || !f.drained && f.memory.short()
-		b := batch{f.group, uuid, rows, f.Slot, hasTurn, f.settle(rows)}
+		if !f.drained && f.memory.short() {
+			f.large = true
+		}
+		charged := f.settle(rows)
+		b := batch{f.group, uuid, rows, f.Slot, hasTurn, charged}
 		if f.Listing || f.Skip > 0 {
 			b.slot = changes.Nowhere
 		}

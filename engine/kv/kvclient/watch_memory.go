@@ -61,12 +61,13 @@ func (m *watchMemory) release() { m.add(-int(m.held.Load())) }
 // admit charges an answer with that many bytes of rows, and reports whether the follower may keep it.
 func (f *follower) admit(size int) bool {
 	m := f.memory
-	switch {
-	case m.pages == nil, size <= f.charged, f.large && size <= freePageBytes:
+	free := f.large && size <= freePageBytes
+	if m.pages == nil || size <= f.charged || free {
 		return true
-	case !m.short(), f.charged > 0: // a follower that has waited must not starve because its row has grown
+	}
+	if !m.short() || f.charged > 0 { // a follower that has waited must not starve because its row has grown
 		m.add(size - f.charged)
-	case !f.asksForLittle() || !m.tryTake(size):
+	} else if !f.asksForLittle() || !m.tryTake(size) {
 		return false
 	}
 	f.charged = size

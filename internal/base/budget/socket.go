@@ -11,7 +11,7 @@ const unsentBytes = 32 << 10
 
 // LimitUnsent keeps the backlog of a slow reader in the process, where the budget counts it. The kernel would take
 // megabytes for each connection, and cgroup v2 charges those to the node. Bytes in flight are not limited, so a distant
-// reader keeps its speed. An error means that the connection is dead, or that the kernel lacks the option.
+// reader keeps its speed. It ignores errors, which mean that the connection is dead, or that the kernel lacks the option.
 func LimitUnsent(c *net.TCPConn) {
 	if raw, err := c.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) {

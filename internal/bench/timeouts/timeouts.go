@@ -51,7 +51,8 @@ func forFaults(c result.Config) time.Duration {
 }
 
 // Shared returns the --timeout that makes the sides of a sweep or comparison agree, or 0 if they need none. A timeout
-// that one side was given applies to all. It returns 0 if their system options alone ask for different ones.
+// that one side was given applies to all. If only --system-option timeout differs between the sides, Shared leaves
+// them alone, and Conflict reports it.
 func Shared(sides []result.Config) (time.Duration, error) {
 	var all, chosen []time.Duration
 	var underFaults time.Duration
@@ -64,11 +65,14 @@ func Shared(sides []result.Config) (time.Duration, error) {
 		underFaults = max(underFaults, forFaults(c))
 		hasFlag = hasFlag || c.Extra["timeout"] != ""
 	}
+	agree := len(slices.Compact(all)) == 1
 	switch {
 	case len(chosen) > 1 && hasFlag:
 		return 0, fmt.Errorf("--timeout: the sides have %s and %s, which would decide whose operations count as "+
 			"answered; give one --timeout for all", chosen[0], chosen[1])
-	case len(chosen) > 1, len(slices.Compact(all)) == 1 && !hasFlag:
+	case len(chosen) > 1:
+		return 0, nil
+	case agree && !hasFlag:
 		return 0, nil
 	case len(chosen) == 1:
 		return chosen[0], nil
