@@ -39,9 +39,6 @@ PEERFLAGS   ?=
 GROUPFLAGS  ?=
 RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000,rate:16:100000,rate:16:300000,rate:16:1000000
 
-# As in .ci/common, so that CI, every checkout and the releases that some tests build share one build cache.
-export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
-
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 

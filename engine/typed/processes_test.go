@@ -47,7 +47,7 @@ func (p *process) kill() {
 func compile(t *testing.T, dir, source string) string {
 	binary := filepath.Join(t.TempDir(), "main")
 	check(t, os.WriteFile(binary+".go", []byte(source), 0o600))
-	testrelease.Run(t, dir, "go", "build", "-trimpath", "-o", binary, binary+".go")
+	testrelease.Run(t, dir, "go", "build", "-o", binary, binary+".go")
 	return binary
 }
 
