@@ -71,6 +71,12 @@ func (l *cpuLimit) apply(cmd *exec.Cmd) {
 		cmd.Args[1:]...)
 }
 
+// admit moves a process that was started with apply into the cgroup. Its shell does that too, but perhaps only after
+// CheckCPULimit has found it outside.
+func (l *cpuLimit) admit(pid int) {
+	_ = os.WriteFile(filepath.Join(l.group.Dir, "cgroup.procs"), fmt.Appendln(nil, pid), 0o644) // the shell reports a failure
+}
+
 type limitRequest struct {
 	Node  int
 	Cores float64

@@ -11,7 +11,7 @@ import (
 )
 
 // TestCPULimit checks that each process of a node starts in that node's cgroup, that throttling is counted for the
-// right node, that a lifted limit is noticed, and that the cgroups are removed.
+// right node, that only a lifted limit counts as lost, and that the cgroups are removed.
 func TestCPULimit(t *testing.T) {
 	ctx := t.Context()
 	s, err := Open(ctx, Plan{Nodes: 2, Dir: t.TempDir()})
@@ -40,6 +40,9 @@ func TestCPULimit(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer busy.Out().Close()
+	if err := s.CheckCPULimit(ctx); err != nil { // a fault may restart a node just before the load ends
+		t.Errorf("right after a start: %v", err)
+	}
 	for throttled := false; !throttled; time.Sleep(10 * time.Millisecond) {
 		for _, n := range s.Throttling(ctx) {
 			throttled = n.Node == 2 && n.Cores == 0.02 && n.ThrottledPeriods > 0

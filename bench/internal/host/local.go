@@ -150,6 +150,9 @@ func startLocal(c Command, limit *cpuLimit, prepare func() error) (Process, erro
 	if err != nil {
 		return nil, err
 	}
+	if limit != nil {
+		limit.admit(p.PID())
+	}
 	if c.LogOutput {
 		p.Out().Close()
 	}
