@@ -259,3 +259,11 @@ func TestDifferentTimeoutsHideNoMissedObjective(t *testing.T) {
 		t.Errorf("%s: %q, %v", r.Verdict, r.Reasons, err)
 	}
 }
+
+// TestOldRecordShowsItsTimeout checks that a record from before --timeout does not seem to have had another load.
+func TestOldRecordShowsItsTimeout(t *testing.T) {
+	old, current := &result.Result{}, &result.Result{Timeout: 10e9}
+	if a, b := loadOf(old), loadOf(current); a != b {
+		t.Errorf("the loads differ:\n%s\n%s", a, b)
+	}
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/bench/timeouts"
 )
 
 // This file has the parts of the short report: what was compared, and one table.
@@ -53,7 +54,9 @@ func fact(r *result.Result, name string) string {
 func loadOf(r *result.Result) string {
 	c := &r.Config
 	operations := cmp.Or(c.Extra["workload"], fmt.Sprintf("values of %s bytes, %s reads", c.ValueSize, percent(c.Reads)))
-	return strings.Join(append([]string{fact(r, "load"), operations}, c.Faults...), "; ")
+	timed := *r
+	timed.Timeout = int64(timeouts.Of(r)) // otherwise an old record's load would look different from a new one's
+	return strings.Join(append([]string{fact(&timed, "load"), operations}, c.Faults...), "; ")
 }
 
 // overview returns the table of the timings, and of the counts that changed.

@@ -30,6 +30,9 @@ func UnderFaults(rate float64, inflight int) time.Duration {
 // For returns the timeout of a run with these settings.
 func For(c result.Config) time.Duration { return cmp.Or(given(c), forFaults(c), Default) }
 
+// Of returns the timeout that a run had. Old records do not state it, so it then follows from their settings.
+func Of(r *result.Result) time.Duration { return cmp.Or(time.Duration(r.Timeout), For(r.Config)) }
+
 // given returns the timeout that the user chose, or 0.
 func given(c result.Config) time.Duration {
 	for option := range strings.SplitSeq(c.Extra["system_option"], ",") {
@@ -87,7 +90,7 @@ func Conflict(runs []*result.Result) string {
 	var all []time.Duration
 	var slowest time.Duration
 	for _, r := range runs {
-		all = append(all, cmp.Or(time.Duration(r.Timeout), For(r.Config)))
+		all = append(all, Of(r))
 		slowest = max(slowest, time.Duration(r.Ranked("response").Max))
 	}
 	slices.Sort(all)
