@@ -24,7 +24,7 @@ func (s *subject) Report(out *result.Result) {
 		Name: s.cluster.question.System, Version: d.Version, Durable: d.Durable && !c.Running,
 		DurabilityUnknown: c.Running, Linearizable: d.Linearizable && !c.StaleReads,
 		Settings: append(slices.Clip(d.Settings), "request timeout: "+s.run.Timeout.String(),
-			"retries: only those of the client library"),
+			"retries: none once the adapter has reported a failure"),
 	}
 	if c.ToLeader() {
 		out.System.Settings = append(out.System.Settings, "routing: leader (each client follows the leader)")

@@ -213,6 +213,17 @@ func TestVariantsStayApart(t *testing.T) {
 	}
 }
 
+// TestUnfairNamesTheAdapters checks that the report admits what the adapters change to the other systems' disadvantage.
+func TestUnfairNamesTheAdapters(t *testing.T) {
+	r := &Record{Plan: Plan{Systems: []string{Own, "nats"}, Faults: []string{"kill"}}}
+	text := fmt.Sprint(r.Unfair()[0])
+	for _, want := range []string{"NATS's two retries", "a prefix"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("no %q in %s", want, text)
+		}
+	}
+}
+
 // TestEqualTimeouts checks that each system gets the timeout in the run that claims it, and in no other.
 func TestEqualTimeouts(t *testing.T) {
 	p := &Plan{Faults: []string{"pause"}, ElectionTimeout: 2 * time.Second, Down: time.Second, Store: "disk",

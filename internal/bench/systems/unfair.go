@@ -44,12 +44,16 @@ func (r *Record) Unfair() []table.Part {
 			"request, and the others send a request for each."},
 		{ours, true, "The load generator spends more on each call to another system: a goroutine switch, a timer and a " +
 			"history entry. Every system's writes are read back, but only the others' reads are checked for linearizability."},
+		{ours, true, "Its keys have 9 bytes. The others' have about 25 more, for a prefix that names the run."},
 		{ours, len(p.Faults) > 0, "Its default election timeout is short, and it starts an election as soon as the " +
 			"leader's connections close. A machine that dies closes none. The others' defaults suit slower networks."},
 		{ours, outages && p.RequestTimeout > 0, "Its client resends a write safely until the request timeout, so a " +
 			"short failover only delays the write. A write to another system is sent once, so more of them fail in " +
 			"an equally long outage. That holds even for a write that was refused for lack of a leader, which an " +
 			"application could safely repeat."},
+		{ours, outages, "The adapters turn off what the client libraries do to ride out a failover, so that a refused " +
+			"write's outcome is known: NATS's two retries and its reconnect buffer, ZooKeeper's queue for a lost " +
+			"connection, and etcd's wait for a leader."},
 		{ours, outages, "Its client leaves a silent node after about 250 ms, and reconnects after 2 to 100 ms. The others " +
 			"reconnect after 100 ms, and their calls to a silent node wait for the timeout or a keep-alive."},
 		{ours, p.OwnClients, "The other systems' nodes are asked who leads once a second, and every 25 ms during an " +
