@@ -227,6 +227,10 @@ func (p *Published) writeSystems(b *strings.Builder, where string) {
 			strings.ToLower(first.condition), p.setting(first.Env))
 		if len(first.Plan.AllFaults()) > 0 {
 			fmt.Fprintf(b, " The rows with a fault have a load of %s writes/s.", result.Count(first.Plan.Rate))
+			if first.Plan.Window > 0 {
+				b.WriteString(" Only paxbench's client resends a write, so its share of failed writes can be the lower one " +
+					"although its outage is the longer. Compare the systems by the time without writes.")
+			}
 		}
 		fmt.Fprintf(b, "\n\n%s\n", t.Markdown())
 		if notes != "" {

@@ -311,6 +311,16 @@ func TestPublishedIsOneSet(t *testing.T) {
 	}
 }
 
+// TestFailedWritesAreQualified checks that the table of failed writes names the retries from which this engine's share
+// gains. A reader of the table would otherwise take the lower share for the shorter outage.
+func TestFailedWritesAreQualified(t *testing.T) {
+	_, section, _ := strings.Cut(published(t).Pages("results").Document, "### More figures")
+	above, _, found := strings.Cut(section, "writes that failed")
+	if !found || !strings.Contains(above, "client resends") {
+		t.Errorf("the retries are not named above the failed writes:\n%s", above)
+	}
+}
+
 // TestPeersRows checks that each row names the calls that it measured, and that a loss to the engine with weaker reads
 // is shown with its label, followed by the fastest of the other engines.
 func TestPeersRows(t *testing.T) {
