@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A body or a response may take as long as it needs at slowestRate, but must not pause for longer than pauseMax.
+// A body may take as long as it needs at slowestRate, but must not pause for longer than pauseMax. For responses, see sender.
 const (
 	slowestRate = 1 << 10 // bytes per second
 	pauseMax    = 10 * time.Second
@@ -71,15 +71,4 @@ func (r *pacedReader) Read(p []byte) (int, error) {
 	n, err := r.in.Read(p)
 	r.n += n
 	return n, err
-}
-
-// write sends p as part of the response.
-func write(w http.ResponseWriter, p []byte) (err error) {
-	const step = 8 << 10
-	began := time.Now()
-	for n := 0; n < len(p) && err == nil; n += step {
-		_ = http.NewResponseController(w).SetWriteDeadline(deadline(began, n)) // if it fails, so does Write
-		_, err = w.Write(p[n:min(n+step, len(p))])
-	}
-	return err
 }

@@ -46,6 +46,14 @@ func (m *memory) quotas() [quotaCount]*quota {
 	return [...]*quota{&m.work, &m.answers, &m.uploads, &m.pages}
 }
 
+// hasWaiters reports whether any request or watch waits for memory.
+func (m *memory) hasWaiters() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	quotas := m.quotas()
+	return slices.ContainsFunc(quotas[:], func(q *quota) bool { return len(q.waiting) > 0 })
+}
+
 // admit gives waiting requests their shares, as far as there is room. The caller must hold m.mu.
 func (m *memory) admit() {
 	for _, q := range m.quotas() {

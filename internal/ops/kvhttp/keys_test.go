@@ -114,12 +114,12 @@ func TestWatch(t *testing.T) {
 		time.AfterFunc(8*time.Second, func() { a.expect("DELETE /v1/kv/k1", "", "200") })
 		plain(` {"key":"k1","version":2,"deleted":true}`)
 
-		time.Sleep(90 * time.Second)
+		time.Sleep(drainTime + 90*time.Second)
 		if n := a.watches.Load(); n != 0 {
 			t.Errorf("%d watches that nobody reads are still open", n)
 		}
 		watch("&position=" + position)(`{"key":"k1","version":2,"deleted":true}`)
-		time.Sleep(90 * time.Second)
+		time.Sleep(drainTime + 90*time.Second)
 		if _, err := a.kv.Compact(t.Context()); err != nil {
 			t.Fatal(err)
 		}

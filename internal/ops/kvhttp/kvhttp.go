@@ -131,7 +131,7 @@ func (h *Handler) refuse(w http.ResponseWriter, r *request, refused *refusal) {
 	if r.ContentLength != 0 && r.body == nil { // the server would otherwise wait for the body before it answers
 		w.Header().Set("Connection", "close")
 	}
-	respond(w, refused.status, encode(refused))
+	h.respond(w, refused.status, encode(refused))
 }
 
 // parse routes and checks the request. It does not use http.ServeMux, which would rewrite keys such as "a//b".
@@ -220,7 +220,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *request) error {
 		return err
 	}
 	r.keep(int64(len(p)))
-	respond(w, http.StatusOK, p)
+	h.respond(w, http.StatusOK, p)
 	return nil
 }
 
@@ -286,8 +286,9 @@ func encode(v any) []byte {
 	return line.Bytes()
 }
 
-func respond(w http.ResponseWriter, status int, body []byte) {
+func (h *Handler) respond(w http.ResponseWriter, status int, body []byte) {
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	w.WriteHeader(status)
-	_ = write(w, body) // an error means that the client is gone
+	out := sender{w: w, memory: h.memory}
+	_ = out.write(body) // an error means that the client is gone
 }

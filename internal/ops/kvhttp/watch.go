@@ -27,11 +27,13 @@ func (h *Handler) watch(w http.ResponseWriter, r *request) error {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	defer context.AfterFunc(h.watching, cancel)()
-	out, position, started := http.NewResponseController(w), r.query.Get("position"), false
+	out := &sender{w: w, memory: h.memory}
+	position := r.query.Get("position")
+	started := false
 	start := func() {
 		w.Header().Set("Content-Type", "application/x-ndjson")
 		w.Header().Set("X-Accel-Buffering", "no") // nginx would otherwise hold back the lines
-		started = out.Flush() == nil && r.Method != http.MethodHead
+		started = out.flush() == nil && r.Method != http.MethodHead
 	}
 	if position == "" { // otherwise the status says whether the position is known
 		if start(); !started {
@@ -61,7 +63,7 @@ func (h *Handler) watch(w http.ResponseWriter, r *request) error {
 		case idle:
 			line = []byte{' '} // a client that expects an entry on every line does not notice it
 		}
-		if idle = e.Position != ""; !started || h.writeLine(w, line) != nil || idle && out.Flush() != nil {
+		if idle = e.Position != ""; !started || h.writeLine(out, line) != nil || idle && out.flush() != nil {
 			break
 		}
 	}
@@ -69,12 +71,12 @@ func (h *Handler) watch(w http.ResponseWriter, r *request) error {
 }
 
 // writeLine sends a line of a watch. The line's page was charged after a wait, which bounds the number of long lines.
-func (h *Handler) writeLine(w http.ResponseWriter, line []byte) error {
+func (h *Handler) writeLine(out *sender, line []byte) error {
 	if cost := answerCost(len(line)); cost > 0 {
 		h.pages.Add(cost)
 		defer h.pages.Add(-cost)
 	}
-	return write(w, line)
+	return out.write(line)
 }
 
 // Position is the JSON form of a watch's position.
