@@ -182,6 +182,9 @@ func (c *client) command(seq wire.Seq) []byte {
 	case 11:
 		return mostlySized(seq, cleanup.KeysMax, kv.AppendDeletePrefix(nil, key, nil))
 	case 12, 13:
+		if seq%8 == 0 { // a replica's proposal to expire a key may arrive after the key was written again
+			return wire.AppendCommand([]byte{byte(opTick)}, key)
+		}
 		return kv.AppendDeleteIf(nil, key, c.o.model.at(string(key), c.o.model.slot).version)
 	case 14, 15, 16:
 		return kv.AppendPutIf(nil, key, value, kv.PutOptions{IfAbsent: true, TTL: modelTTL})

@@ -51,6 +51,9 @@ type version struct {
 // such a schedule, because package judge does not know them.
 func (w *world) usesLevel1() bool { return w.o.Seed%10 == 9 }
 
+// opTick is the operation that moves the store's clock, or expires the key that it names.
+const opTick = kv.OpQuota + 1
+
 // The simulated clients use one time to live. The store adds a margin for its clock.
 const modelTTL, modelTTLMargin = 40 * time.Millisecond, 250 * time.Millisecond
 
@@ -76,10 +79,14 @@ func (m *modelKeys) command(w *world, s wire.Slot, cmd []byte) []byte {
 		v = m.write(key, s, v)
 	}
 	_, _, sized := cleanup.CutHeader(cmd[1:])
+	expires := c.Op == opTick && key != ""
 	switch {
-	case sized && m.level < levelOf.SizedSteps,
+	case (sized || expires) && m.level < levelOf.SizedSteps,
 		c.Op > kv.OpMulti && m.level == 0, c.Op == upkeep.OpCeiling && m.level < levelOf.Shortage:
 		status, v.version = kv.StatusMalformed, 0
+	case expires: // the last tick has left no expired key, so this must delete nothing
+		w.counts["keys that must not expire out of turn"]++
+		v.version = 0
 	case c.Op == upkeep.OpPurgeReceipts:
 		return m.purgeReceipts(w, cmd)
 	case c.Op == upkeep.OpCeiling:
