@@ -48,7 +48,7 @@ func (l *Loop) stopProposing(status wire.Status) {
 func (l *Loop) batch() {
 	p := l.proposer
 	if p == nil {
-		l.gatherAll() // refuses them
+		l.gatherAll() // admit rejects them, because this node does not lead
 		return
 	}
 	p.awaitsStamp = false
@@ -72,7 +72,7 @@ func (l *Loop) batch() {
 	}
 }
 
-// wakeForNextBatch is called when slots in flight have finished. It schedules another iteration instead of proposing
+// wakeForNextBatch is called when the window may have room again. It schedules another iteration instead of proposing
 // now. The clients that are being answered will soon send more commands, which makes the next batch larger.
 func (l *Loop) wakeForNextBatch() {
 	if l.batchDue() && !plant.Is(plant.RoomUnnoticed) {

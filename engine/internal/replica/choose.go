@@ -32,13 +32,13 @@ func (l *Loop) applyChosen(chosen []paxos.Chosen) {
 	if took, ended := l.timing.endFill(l.chosen, learned); ended && l.leading() {
 		l.Count.FillNanos.Add(uint64(took))
 	}
-	for i, c := range chosen {
+	for _, c := range chosen {
 		if at, ok := l.timing.votedAt(c.Slot); ok {
 			l.c.Stages.Learn.Record(learned - at)
 		}
 		var own *request.Inflight
 		if l.leading() {
-			own = l.proposer.chosen(l.now, &chosen[i], learned)
+			own = l.proposer.chosen(l.now, &c, learned)
 		}
 		l.apply(c, own)
 	}

@@ -22,7 +22,7 @@ type streak struct {
 	length  int // requests in a row that had the group to themselves, up to loneStreak
 }
 
-// update ends an iteration after which the given number of blocks, batches and reads is pending.
+// update takes this iteration's arrivals, and the number of blocks, batches and reads that are pending.
 func (s *streak) update(pending int) {
 	if s.arrived > 1 || pending > 1 {
 		s.length = 0

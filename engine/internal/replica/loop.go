@@ -4,7 +4,7 @@
 //	peers, clients -> mailbox -> core -> messages to the network, records to the syncer, chosen slots to the applier
 //
 // Start with Loop.Iterate, which lists the phases. The type proposer does the batching and the pipelining, and
-// pacer.hold says when a batch leaves. The outbox collects the records that share a group commit.
+// pacer.hold times each batch. The outbox collects the records that share a group commit.
 //
 // The Loop has no goroutine of its own. A scheduler or the simulator calls it, one iteration at a time.
 package replica
@@ -26,8 +26,8 @@ import (
 // the transport. Each iteration handles every queued event, so under load more work shares one iteration, one write and
 // one fdatasync.
 //
-// The methods in events.go and shared.go, Claim and RunClaimed are safe for concurrent use. All others belong to the
-// goroutine that runs the loop.
+// The exported methods in events.go and shared.go, Claim and RunClaimed are safe for concurrent use, unless they say
+// otherwise. All others belong to the goroutine that runs the loop.
 type Loop struct {
 	Count Counters
 
@@ -155,7 +155,7 @@ func (l *Loop) Iterate(tick bool) {
 	// 5. Choose. Chosen slots go to the applier, which does step 6: it executes them and answers their clients.
 	l.choose(out)
 
-	// A lost leadership fails the batches in flight, so it comes after those that were still chosen.
+	// This follows choose, so that chosen batches get their results before a lost leadership fails the rest.
 	l.changeState(out.Events)
 
 	if freed {
@@ -166,7 +166,7 @@ func (l *Loop) Iterate(tick bool) {
 	l.Count.BusyNanos.Add(uint64(l.host.Now() - l.now))
 }
 
-// maintain does the work that no command waits for. It follows sendAndWrite, because a slot may leave the memory only
+// maintain does the background work. It follows sendAndWrite, because a slot may leave the memory only
 // after the syncer has its record.
 func (l *Loop) maintain(ticksBefore uint64) {
 	l.memory.taken = 0

@@ -12,7 +12,8 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A pacer decides when a batch leaves. The method hold has all rules, and packages pacing and linger give the reasons.
+// A pacer decides when a batch leaves. The method hold has the rules of timing, and packages pacing and linger give the
+// reasons. A batch that is due may still wait for an overloaded node (Loop.batch) or a busy core (proposer.proposeNext).
 type pacer struct {
 	window    *window
 	gate      *pacing.Gate
@@ -21,7 +22,7 @@ type pacer struct {
 	inflights *inflightQueue                    // only read
 	congested func() bool                       // the links to a quorum are full
 
-	gateState pacing.GateState // as of the start of this iteration, or its last batch
+	gateState pacing.GateState // read at the start of each iteration, and after each batch
 	peak      pacing.Peak
 	linger    linger.Tracker
 	lockstep  linger.Lockstep
@@ -48,8 +49,8 @@ const (
 	holdDelay
 )
 
-// hold returns the first reason for which the next batch waits, and until when. A full window has no such time, so until
-// is then now.
+// hold returns the first reason for which the next batch waits, and until when. Only an event ends the wait for a
+// full window, so until is then now, as it is for holdNone.
 func (p *pacer) hold(now int64) (why hold, until int64) {
 	if wait := p.intervalWait(now); wait > 0 {
 		return holdInterval, now + wait

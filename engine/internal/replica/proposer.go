@@ -14,7 +14,7 @@ import (
 )
 
 // A proposer turns clients' blocks into batches, and follows each batch until its slot is chosen. It exists only while
-// the node accepts proposals. A block is in one of three places:
+// the node accepts proposals. A block is in the batcher, held, or in flight:
 //
 //	add -> batcher -> proposeNext -> inflights -> chosen -> the applier, which answers the client
 //	                    |     ^
@@ -160,12 +160,12 @@ func (p *proposer) nextBatch(now int64) (b batch, ok bool) {
 	if !p.pacer.ready(now) {
 		return batch{}, false
 	}
-	start := p.host.Now()
 	stamp, ok := p.stamper.next()
 	if !ok {
 		p.awaitsStamp = true
 		return batch{}, false
 	}
+	start := p.host.Now()
 	f := request.GetInflight()
 	for range stamp.blocks {
 		f.Waiters = append(f.Waiters, noWaiter)
@@ -305,8 +305,9 @@ func (p *proposer) waitingBytes() int {
 	if p == nil {
 		return 0
 	}
+	bytes := p.batcher.Held()
 	if p.holds() {
-		return p.batcher.Held() + p.held.accept.Len()
+		bytes += p.held.accept.Len()
 	}
-	return p.batcher.Held()
+	return bytes
 }

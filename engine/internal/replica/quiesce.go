@@ -29,8 +29,8 @@ func (q *quiescence) skipTicks(now int64, tick time.Duration) uint64 {
 	return uint64(ticks)
 }
 
-// publishDue reports whether the idle group must publish its status now. After a vote, that can usually wait, because
-// another message will announce the outcome.
+// publishDue reports whether the idle group must publish its status now, and if so records the time. After a vote, that
+// can usually wait, because another message will announce the outcome.
 func (q *quiescence) publishDue(now int64, tick time.Duration, voted bool) bool {
 	if voted && now-q.publishedAt < publishTicks*int64(tick) {
 		return false

@@ -43,24 +43,24 @@ func (t *stamper) next() (s stamp, ok bool) {
 	return s, true
 }
 
-// allows reports whether the next batch can be proposed with the stamp s.
+// allows reports whether the next batch can be proposed with the given rise of the level and the version.
 //
 // A migration that fails in the log stops every replica, after the previous build has been locked out. So a typed state
 // machine first tries it on exactly the state that it will meet, and commands wait meanwhile.
-func (t *stamper) allows(s apply.Stamp) bool {
-	if t.applier.AwaitsVersion(s.Levels) || t.applier.Typed.MustWait(s) {
+func (t *stamper) allows(rise apply.Stamp) bool {
+	if t.applier.AwaitsVersion(rise.Levels) || t.applier.Typed.MustWait(rise) {
 		return false
 	}
-	if !t.applier.Typed.NeedsTrial(s) {
+	if !t.applier.Typed.NeedsTrial(rise) {
 		return true
 	}
 	if t.mode != paxos.ModeMulti { // other nodes propose too, so no trial can be exact
-		return t.applier.Typed.Tried(s.Version, false)
+		return t.applier.Typed.Tried(rise.Version, false)
 	}
 	status := t.core.Status()
 	if status.InFlight > 0 {
 		return false
 	}
 	t.applier.ReportProgress()
-	return t.applier.Applied() >= status.Chosen && t.applier.Typed.Tried(s.Version, true)
+	return t.applier.Applied() >= status.Chosen && t.applier.Typed.Tried(rise.Version, true)
 }

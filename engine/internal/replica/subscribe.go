@@ -72,8 +72,11 @@ func (s *subscribers) fill(f *request.Feed, applied wire.Slot) {
 	f.Skipped, unknown = s.skips.Of(f.Next, feedSlots)
 	bytes := 0
 	for slot := f.Next; slot > unknown && slot <= applied; slot++ {
+		if len(f.Held) >= feedSlots || bytes >= feedBytes {
+			break
+		}
 		c, ok := s.log.ChosenAt(slot)
-		if !ok || len(f.Held) >= feedSlots || bytes >= feedBytes {
+		if !ok {
 			break
 		}
 		c.Frame.Retain()

@@ -14,7 +14,7 @@ type waiting struct {
 	reason *aligned.Uint64 // a field of Counters.Waits
 }
 
-// noteWaits charges the time since the previous iteration to its reason, and finds the reason why batch has now stopped.
+// noteWaits charges the time since the previous iteration to its reason, and finds the reason why Loop.batch has now stopped.
 func (l *Loop) noteWaits() {
 	w := &l.waiting
 	if w.blocks > 0 {
@@ -30,7 +30,8 @@ func (l *Loop) noteWaits() {
 	}
 }
 
-// waitReason returns the counter for the blocks that wait now. Only a node that leads has any.
+// waitReason returns the counter for the blocks that wait now. Only a proposing node has any, because Loop.batch
+// rejects them on the others.
 func (l *Loop) waitReason() *aligned.Uint64 {
 	w := &l.Count.Waits
 	switch {

@@ -7,8 +7,8 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/pacing"
 )
 
-// A window limits the number of slots in flight, which is the depth of the pipeline. A follower has one too, because it
-// already measures how long it waits for a CPU.
+// A window limits the number of slots in flight, which is the depth of the pipeline. It outlives the proposer, because
+// a follower also measures how long it waits for a CPU.
 type window struct {
 	max   int           // Config.Window
 	fixed aligned.Int64 // set by Loop.SetWindow, from any goroutine; 0 if the window adapts
