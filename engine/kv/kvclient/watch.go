@@ -107,7 +107,7 @@ func (c *Client) WatchFrom(ctx context.Context, prefix, position string) iter.Se
 			return
 		}
 		ctx, cancel := context.WithCancelCause(ctx)
-		memory := &watchMemory{pages: *hidden.In(c)}
+		memory := &watchMemory{pages: *hidden.Get(&c.watchPages)}
 		defer memory.release()
 		var running sync.WaitGroup
 		defer running.Wait()
