@@ -23,7 +23,12 @@ type disk struct {
 	stalled bool   // durable has not advanced for StallTicks and slowTicks
 
 	probe wire.LSN // LSN of the last record that was written only to measure the disk
+
+	hadPromise bool // the log held a promise at the start
 }
+
+// mayBeEmpty reports whether a crash could leave the log without any record.
+func (d *disk) mayBeEmpty() bool { return !d.hadPromise && d.durable == 0 }
 
 // busy reports whether a record is waiting to become durable.
 func (d *disk) busy() bool { return d.lsn != d.durable }

@@ -74,7 +74,7 @@ func (rc *recovery) onPoll(m *wire.Message, from int, passive bool) {
 	} else {
 		rc.sendInitialMembers(from)
 	}
-	rc.sendSeen(from, round)
+	rc.sendSeen(m.From, round)
 }
 
 // onPollAnswer notes a peer's answer, and sends the request if it was the last one needed.

@@ -80,7 +80,7 @@ func assemble(c Config, st *State) *Replica {
 	r.env = env{
 		c: c, rng: rng(c.Seed ^ uint64(c.Self)<<32 ^ uint64(c.Group)), prefix: &r.learner.chosen,
 		self: slices.Index(c.Nodes, c.Self), nodes: slices.Clone(c.Nodes), peers: make([]peer, len(c.Nodes)),
-		aux: newAuxiliaries(&c, st),
+		aux: newAuxiliaries(&c, st), disk: disk{hadPromise: st.promised != 0},
 	}
 	r.ballots = ballots{self: c.Self, counter: st.Promised().Counter(), jump: wire.BallotJumpMax}
 	r.members = membership{env: &r.env, host: r}

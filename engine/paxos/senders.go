@@ -76,6 +76,9 @@ func (r *Replica) stepOutsider(m *wire.Message, from int) {
 		r.deliver(m, from)
 	case removed && seeksCluster(m.Kind):
 		r.members.tell(m.From)
+		if isStartupCheck(m) { // a member that has missed the removal would still count this node's vote
+			r.recovery.sendSeen(m.From, m.Round)
+		}
 	case !removed && m.Kind == wire.KindMembers && m.Slot > r.members.newest().Slot:
 		// The sender may have succeeded our leader. A quiescent replica gets no ticks, and would never miss that leader.
 		r.election.leaderUncertain = true

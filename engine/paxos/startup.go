@@ -101,7 +101,7 @@ func (rc *recovery) expectsWitness() bool {
 	answered := rc.members.voters.without(rc.self) &^ silent
 	leader := rc.index(rc.election.leader)
 	led := leader >= 0 && answered.has(leader) && rc.members.canChoose(answered)
-	member := rc.members.replicationTargets().has(rc.self) && !rc.members.removed // the voters answer no other node
+	member := rc.members.replicationTargets().has(rc.self) // by its own log; a node that peers have removed can still vote
 	if led || !member {
 		return false
 	}
@@ -156,12 +156,20 @@ func (l *leader) owesOwnVote(i int) bool {
 	return !known && l.voted != 0 && l.asks(i)
 }
 
+// isStartupCheck reports whether m is the request of a startup check. Polls and wake-ups have the same kind.
+func isStartupCheck(m *wire.Message) bool {
+	return m.Kind == wire.KindBack && m.Round != 0 && m.Round&roundPoll == 0
+}
+
 // sendSeen answers a restarted peer that is checking whether its data was rolled back. The reply holds the highest
 // promised ballot and voted slot that we have received from the peer. We reply even while recovering, because this
 // information is kept in memory and does not come from our disk.
-func (rc *recovery) sendSeen(to int, round uint64) {
-	p := &rc.peers[to]
-	rc.send(rc.nodes[to], &wire.Message{
+func (rc *recovery) sendSeen(to wire.NodeID, round uint64) {
+	p := new(peer) // for a former member that we have forgotten
+	if i := rc.index(to); i >= 0 {
+		p = &rc.peers[i]
+	}
+	rc.send(to, &wire.Message{
 		Kind: wire.KindSeen, Ballot: p.promised, Slot: p.voted, Round: round, Incarnations: rc.incarnations.stamp,
 	}, 0)
 }

@@ -74,7 +74,7 @@ func (r *Replica) route(m *wire.Message, from int) {
 		if m.Round&roundPoll != 0 {
 			r.recovery.onPoll(m, from, r.passive())
 		} else {
-			r.recovery.sendSeen(from, m.Round)
+			r.recovery.sendSeen(m.From, m.Round)
 		}
 	case wire.KindSeen:
 		if m.Round&roundPoll != 0 {
