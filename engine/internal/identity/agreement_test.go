@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"math"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -285,5 +286,23 @@ func TestRecoveringNodeIsNotAdded(t *testing.T) {
 	s.Flags |= transport.Suspect
 	if err := a.CheckNew(4, s); err == nil || !strings.Contains(err.Error(), "on an empty data directory") {
 		t.Errorf("got %v", err)
+	}
+}
+
+// A copied directory does not count its start. If its second start were taken for the first, it would forget that its
+// cluster is native. An empty node that hears both answers then reconnects for ever.
+func TestCopyAfterFirstRunStaysNative(t *testing.T) {
+	w := newTestNet(t)
+	home := filepath.Join(t.TempDir(), "home")
+	first := w.start("a", 1, nil, from(NoOrigin))
+	if err := os.WriteFile(home, []byte("1\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	second := w.start("a", 1, first.disk, func(c *Config) {
+		from(NoOrigin)(c)
+		c.Home = home
+	})
+	if !second.copied || !second.own.native {
+		t.Errorf("copied: %v, native: %v", second.copied, second.own.native)
 	}
 }

@@ -98,8 +98,8 @@ func Open(c Config, runID uint64, fresh bool) (*Registry, error) {
 		return nil, err
 	}
 	b.own.starts++
+	b.describe(fresh) // before openHome, which may take the start count back to 1
 	b.openHome()
-	b.describe(fresh)
 	b.recovering = b.own.recoveryReason != ""
 	b.trustsCopy = c.Vouched && b.acceptsVouch()
 	if c.Loading && b.own.starts > 1 {
