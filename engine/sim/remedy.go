@@ -123,11 +123,20 @@ func (r *replica) remedy() remedy.Remedy {
 	return remedy.For(c)
 }
 
-// listed returns the members that the status command shows. They include a removed voter until a node reports that the
-// removal is in force, because a recovery quorum counts that voter for as long.
+// listed returns the members that the status command shows. It cannot show a change that no running node has learned. The
+// list includes a removed voter until a node reports that the removal is in force, because a recovery quorum counts that
+// voter for as long.
 func (o *oracle) listed() *wire.Membership {
 	newest := o.newest()
 	previous := &o.configs[max(0, len(o.configs)-2)]
+	learned := func(p *proc) bool {
+		return p.d != nil && slices.ContainsFunc(p.reps[o.g-1].d.Memberships(), func(m wire.Membership) bool {
+			return m.Slot == newest.Slot
+		})
+	}
+	if !slices.ContainsFunc(o.w.procs, learned) {
+		return previous
+	}
 	inForce := func(p *proc) bool { return p.d != nil && p.reps[o.g-1].d.Memberships()[0].Slot == newest.Slot }
 	if len(previous.Members) > len(newest.Members) && !slices.ContainsFunc(o.w.procs, inForce) {
 		return previous
