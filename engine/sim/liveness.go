@@ -97,6 +97,7 @@ func (w *world) endFaults() {
 	w.checkCaughtUp()
 	w.checkAddresses()
 	w.checkCatchUpEnds()
+	w.checkRoomForClients()
 	w.checkCaughtUp() // a node restarts if the version has risen beyond its build meanwhile
 }
 
@@ -339,6 +340,21 @@ func (w *world) checkReplies() {
 					time.Duration(w.now-op.since), op.attempt, w.roles())
 			}
 		}
+	}
+}
+
+// checkRoomForClients checks that the attempts which clients have abandoned do not fill a node for good (L6). On slow links
+// they outlast the replies, and the node would refuse the final scan.
+func (w *world) checkRoomForClients() {
+	full := func(p *proc) bool {
+		return w.working(p) && w.member(p) && slices.ContainsFunc(p.reps, func(r *replica) bool {
+			return slices.ContainsFunc(r.d.Usage(), func(u engine.Usage) bool {
+				return u.Name == "clients waiting, bytes" && u.Used > u.Max/2
+			})
+		})
+	}
+	if !w.runUntil(w.now+int64(time.Minute), func() bool { return !slices.ContainsFunc(w.procs, full) }) {
+		w.fail("L6", w.procs[slices.IndexFunc(w.procs, full)].id, 0, "still holds requests that no client waits for")
 	}
 }
 
