@@ -152,7 +152,7 @@ func (st *store) callCommit() error {
 		st.a.snapshots.Committed(st.previous.slot, false)
 	}
 	if !st.finished {
-		st.a.snapshots.Uncommitted()
+		st.a.snapshots.Committing()
 	}
 	return nil
 }
@@ -176,9 +176,14 @@ func (st *store) commitIfDue(retry bool) {
 // maintain handles an itemSnapshot for a DiskStateMachine.
 func (st *store) maintain(it *item) {
 	wanted := (it.asked || st.a.snapshots.Wanted()) && !st.a.snapshots.Busy()
-	if !wanted && !it.vacate && !st.a.snapshots.CommitOverdue() {
+	needed := wanted || it.vacate || st.a.snapshots.CommitExpedited()
+	if !needed && !st.a.snapshots.CommitOverdue() {
 		st.commitIfDue(true)
 		st.a.snapshots.RemoveUnused()
+		return
+	}
+	if !needed && st.last.slot < st.a.applied { // waiting would stall the commands of every replica at the same moment
+		st.a.stopOn(st.commit(false))
 		return
 	}
 	st.a.stopOn(st.commit(true))

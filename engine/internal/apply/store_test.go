@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/atomic"
 
@@ -48,11 +49,14 @@ func (*storeHost) Progressed()                                      {}
 func (*storeHost) OwnMembers(m paxos.Memberships) paxos.Memberships { return m }
 
 // openLazyStore starts an applier on the snapshot directory dir. A commit is due after each slot.
-func openLazyStore(t *testing.T, dir string) *lazyStore {
+func openLazyStore(t *testing.T, dir string) *lazyStore { return openLazyStoreEvery(t, dir, 1) }
+
+// openLazyStoreEvery is like openLazyStore, but a commit is due after the given bytes of log.
+func openLazyStoreEvery(t *testing.T, dir string, every int64) *lazyStore {
 	s := &lazyStore{t: t, FS: snapshot.OS(), dir: dir, unsyncedNames: true}
 	log := slog.New(slog.DiscardHandler)
-	keeper := snapshotter.New(snapshotter.Config{FS: s, Dir: dir, Cluster: 7, Group: 1, Every: 1, EveryMax: 1, Retain: 1,
-		Log: log}, lazyHost{s})
+	keeper := snapshotter.New(snapshotter.Config{FS: s, Dir: dir, Cluster: 7, Group: 1, Every: every, EveryMax: every,
+		Retain: 1, Log: log}, lazyHost{s})
 	members := paxos.Config{Nodes: []wire.NodeID{1}}.Founding()
 	s.a = New(Config{Members: members, Requests: request.NewTracker(requestHost{}, 1<<20, nil), Log: log, Latency: &testHost{},
 		Snapshots: keeper, Snapshotting: new(atomic.Int32)}, &storeHost{}, lazyMachine{s})
@@ -259,5 +263,35 @@ func TestFailedApplyStopsTheNode(t *testing.T) {
 		if s.step(); !errors.Is(s.failed, s.applyErr) || s.a.Applied() != 0 || reply.Status != wire.StatusUnknown {
 			t.Errorf("leads: %v: error %v, slot %d applied, reply %v", leads, s.failed, s.a.Applied(), reply.Status)
 		}
+	}
+}
+
+// TestOldWritesAreCommittedInTheBackground checks that commands do not wait for a commit that is due only to its age. Every
+// replica would otherwise pause each ten seconds. A full log does need the result at once.
+func TestOldWritesAreCommittedInTheBackground(t *testing.T) {
+	s := openLazyStoreEvery(t, t.TempDir(), 1<<20)
+	retry := func() {
+		s.a.RetrySnapshot(0, s.a.applied)
+		s.step()
+	}
+	for slot := wire.Slot(1); slot <= 2; slot++ {
+		s.apply(slot)
+		s.now += int64(10 * time.Second)
+		retry()
+		retry()
+		if written := snapshotter.ParseMark(s.written).Slot; written != slot || s.durableSlot() != slot-1 {
+			t.Fatalf("after slot %d, the store has begun %q and finished %q", slot, s.written, s.durable)
+		}
+	}
+	s.now += int64(10 * time.Second)
+	retry()
+	if s.a.snapshots.Durable() != 2 {
+		t.Errorf("an idle store has confirmed only %q", s.durable)
+	}
+	s.apply(3)
+	s.a.snapshots.ExpediteCommit()
+	retry()
+	if s.a.snapshots.Durable() != 3 {
+		t.Errorf("beside a full log, the store has confirmed only %q", s.durable)
 	}
 }

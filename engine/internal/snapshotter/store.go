@@ -24,7 +24,7 @@ type store struct {
 	closing         bool         // the node has stopped, but still holds the directory for a last commit
 	keepLog         bool         // see KeepLog
 
-	dueAt   atomic.Int64  // when the applied slots must be committed, or 0 if they are
+	dueAt   atomic.Int64  // when the applied slots must be committed, 0 if they are, or expedited
 	durable atomic.Uint64 // slot of the last durable commit
 	trimmed atomic.Uint64 // the log holds the slots after this one
 
@@ -57,6 +57,9 @@ const bufferedCommitBytes = 32 << 20
 // rare.
 const commitAge = 10 * time.Second
 
+// expedited is the value of store.dueAt after ExpediteCommit.
+const expedited = -1
+
 // Uncommitted notes that the store has executed commands since its last commit. Only the applier may call it.
 func (k *Keeper) Uncommitted() {
 	if k.store.dueAt.Load() == 0 {
@@ -64,20 +67,27 @@ func (k *Keeper) Uncommitted() {
 	}
 }
 
+// Committing notes that a commit continues in the background. The applier confirms it after commitAge, unless another
+// commit does so earlier. Only the applier may call it.
+func (k *Keeper) Committing() { k.store.dueAt.Store(k.host.Now() + int64(commitAge)) }
+
 // CommitOverdue reports whether the store has had uncommitted slots for commitAge, or since ExpediteCommit.
 func (k *Keeper) CommitOverdue() bool {
 	at := k.store.dueAt.Load()
-	return at != 0 && k.host.Now() >= at
+	return at == expedited || at != 0 && k.host.Now() >= at
 }
 
-// ExpediteCommit makes a store's uncommitted slots overdue, and reports whether they were not before. It is for a full log,
-// which cannot be trimmed without a commit, and takes no further slot that could trigger one.
+// CommitExpedited reports whether ExpediteCommit has asked for a commit that is still missing.
+func (k *Keeper) CommitExpedited() bool { return k.store.dueAt.Load() == expedited }
+
+// ExpediteCommit asks for a store's uncommitted slots to be made durable at once, and reports whether that is news. It is for
+// a full log, which cannot be trimmed without a commit, and takes no further slot that could trigger one.
 func (k *Keeper) ExpediteCommit() bool {
 	if k.store == nil {
 		return false
 	}
-	at, now := k.store.dueAt.Load(), k.host.Now()
-	return at > now && k.store.dueAt.CompareAndSwap(at, max(now, 1))
+	at := k.store.dueAt.Load()
+	return at != 0 && at != expedited && k.store.dueAt.CompareAndSwap(at, expedited)
 }
 
 // Closing permits one more checkpoint after the node has stopped, and reports whether there is anything to commit.
