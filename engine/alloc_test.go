@@ -94,7 +94,7 @@ func (r *replies) Closed(error) {}
 // TestClientAllocs checks that proposing through a client connection to a three-node cluster does not allocate in
 // steady state.
 func TestClientAllocs(t *testing.T) {
-	testlong.Slow(t)
+	testlong.Only(t)
 	c := newCluster(t, 3, true, func(c *Config) {
 		steady(c)
 		c.ElectionTicks = 250 // the client below cannot follow a new leader

@@ -12,6 +12,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -81,7 +82,7 @@ func (l *slowLink) carry(direction int, from, to net.Conn) {
 // It would collapse if it took a large frame for silence, resent one, or queued more on the link than it carries within
 // the timeout.
 func TestFullLink(t *testing.T) {
-	for _, x := range []struct {
+	cases := []struct {
 		mbit, size, callers int
 		roundTrip           time.Duration
 		read, oldNodes      bool
@@ -94,7 +95,11 @@ func TestFullLink(t *testing.T) {
 		{mbit: 10, size: 1 << 20, callers: 64, roundTrip: 300 * time.Millisecond},
 		{mbit: 1, size: 1 << 20, callers: 1, roundTrip: 300 * time.Millisecond, read: true},
 		{mbit: 10, size: 1 << 20, callers: 32, roundTrip: 50 * time.Millisecond, read: true},
-	} {
+	}
+	if !testlong.Enabled() {
+		cases = cases[:2]
+	}
+	for _, x := range cases {
 		t.Run(fmt.Sprintf("%+v", x), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeCluster(t, 3)

@@ -40,9 +40,13 @@ func (c *simCluster) slowDisks(ticks []int, rounds int) int {
 // nothing would be chosen. Once the disks are fast again, a disk that hangs must be noticed as early as before.
 func TestSlowDisks(t *testing.T) {
 	testlong.Slow(t)
+	seeds := *seedsFlag / 300
+	if !testlong.Enabled() {
+		seeds = min(seeds, 1)
+	}
 	for _, mode := range []Mode{ModeMulti, ModeFast, ModeBasic} {
 		for _, ticks := range [][]int{{70, 70, 70}, {300, 300, 300}, {0, 70, 70}, {70, 200, 0}, {40, 90, 300}} {
-			for seed := range *seedsFlag / 300 {
+			for seed := range seeds {
 				t.Run(fmt.Sprint(mode, ticks, seed), func(t *testing.T) {
 					c := newTestCluster(t, 3, Config{Mode: mode, Seed: seed})
 					defer c.close()

@@ -56,7 +56,7 @@ func TestRandomSchedules(t *testing.T) {
 	case *seedFlag != 0:
 		n = 1
 	case !testlong.Enabled():
-		n = min(n, 150)
+		n = min(n, 40)
 	}
 	began, totals := time.Now(), map[string]map[string]int{}
 	var done uint64

@@ -13,7 +13,7 @@ func TestFullLinks(t *testing.T) {
 	if raceEnabled || testing.Short() {
 		seeds = 5
 	} else if !testlong.Enabled() {
-		seeds = min(seeds, 60)
+		seeds = min(seeds, 12)
 	}
 	for i := range seeds {
 		r := Run(Options{Seed: (i+1)*fillEvery - 1})

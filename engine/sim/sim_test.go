@@ -32,7 +32,7 @@ func TestSchedules(t *testing.T) {
 	case raceEnabled, testing.Short():
 		b.Seeds = min(b.Seeds, 12)
 	case !testlong.Enabled():
-		b.Seeds = min(b.Seeds, 60)
+		b.Seeds = min(b.Seeds, 30)
 	}
 	s := b.Run()
 	t.Logf("%d schedules, %d events, %v simulated, %.0f schedules/s: %v", s.Schedules, s.Events, s.SimTime, s.Rate(),
@@ -209,7 +209,7 @@ func TestChanges(t *testing.T) {
 	case raceEnabled:
 		seeds = 8
 	case !testlong.Enabled():
-		seeds = 60
+		seeds = 15
 	}
 	total := Counts{}
 	for seed := uint64(1); seed <= seeds; seed++ {

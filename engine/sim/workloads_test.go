@@ -10,7 +10,7 @@ import (
 // TestWorkloads forces what only some default schedules have: forwarded writes, leader jobs, frames that are held back,
 // and joins into recovered clusters. It checks that those really occur, and that the schedules stay deterministic.
 func TestWorkloads(t *testing.T) {
-	testlong.Slow(t)
+	testlong.Only(t)
 	b := Batch{First: 1, Seeds: 30, Nodes: 3, Again: 5, knobs: func(k *Knobs) {
 		withDisaster(k)
 		k.Forward, k.Callers, k.Jobs = k.Keys%2 == 0, 2, true

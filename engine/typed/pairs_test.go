@@ -15,10 +15,11 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/codec"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
 
-var pairCount = flag.Int("pairs", 40, "number of generated pairs of schemas")
+var pairCount = flag.Int("pairs", 0, "number of generated pairs of schemas (default 8, or 40 with TEST_LONG=1)")
 
 // shape is a generated type: a leaf, or a slice, map, pointer or struct of other shapes.
 type shape struct {
@@ -462,8 +463,15 @@ func tryDeclarations(t *testing.T, d *design) error {
 
 // Either all replicas keep equal and complete data, or a node refuses the build and the old one still has the data.
 func TestGeneratedPairs(t *testing.T) {
+	count := *pairCount
+	if count == 0 {
+		count = 8
+		if testlong.Enabled() {
+			count = 40
+		}
+	}
 	var refusals []error
-	for seed := range *pairCount {
+	for seed := range count {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				try := tryDeclarations
@@ -476,6 +484,6 @@ func TestGeneratedPairs(t *testing.T) {
 			})
 		})
 	}
-	t.Logf("%d pairs accepted, %d refused, for example:\n%.1000v", *pairCount-len(refusals), len(refusals),
+	t.Logf("%d pairs accepted, %d refused, for example:\n%.1000v", count-len(refusals), len(refusals),
 		errors.Join(refusals...))
 }

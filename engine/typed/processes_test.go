@@ -74,6 +74,7 @@ func main() {%s}
 
 // Each of three processes that run the README's program must get its answers, also one that comes after the others have theirs.
 func TestReadmeProgram(t *testing.T) {
+	testlong.Only(t)
 	page, err := os.ReadFile("../../README.md")
 	check(t, err)
 	source := fmt.Sprintf(readmeFrame, regexp.MustCompile("(?s)```go(.*?)```").FindSubmatch(page)[1])

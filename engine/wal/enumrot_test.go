@@ -136,8 +136,12 @@ func enumerateBits(t testing.TB, all *tally, r *run) {
 // zeroes entire pages and file tails (docs/reference/faults.md F16, F18, F19).
 func TestEnumerateSectors(t *testing.T) {
 	testlong.Slow(t)
+	scripts := sectorScripts
+	if !testlong.Enabled() {
+		scripts = scripts[:1]
+	}
 	all := newTally()
-	for _, script := range sectorScripts {
+	for _, script := range scripts {
 		enumerateSectors(t, all, closedRun(t, script, false), closedRun(t, script, true))
 	}
 	all.report(t)

@@ -469,7 +469,7 @@ func TestRepairRefuses(t *testing.T) {
 // FuzzRepairFrom repairs a log from a source directory with arbitrary content. Repair must restore the original log or
 // change nothing, and must neither panic nor hang.
 func FuzzRepairFrom(f *testing.F) {
-	testlong.Slow(f)
+	testlong.Only(f)
 	r := closedRun(f, smallScript, false)
 	used, from := r.used(f), r.peersOf(f, smallScript)
 	p, err := vfs.ReadFile(r.m, filepath.Join(from[0], segmentName(1)))

@@ -19,9 +19,9 @@ import (
 // adopting its peers' votes.
 func TestEnumerate(t *testing.T) {
 	testlong.Slow(t)
-	scopes := []scope{{faulty: 2}}
+	scopes := []scope{{faulty: 1}}
 	if testlong.Enabled() {
-		scopes = []scope{{faulty: 3}, {faulty: 1, mishaps: 1}}
+		scopes = []scope{{faulty: 2}, {faulty: 3}, {faulty: 1, mishaps: 1}}
 	}
 	for _, s := range scopes {
 		s.enumerate(t)

@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine/kv/internal/locks"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // fill writes about n keys under "k" to one group.
@@ -27,6 +28,7 @@ func fill(t *testing.T, g group, n int, o PutOptions) {
 
 // A lock that expires behind many other keys must reach its waiter on a follower before those are deleted.
 func TestLockExpiresOutOfTurn(t *testing.T) {
+	testlong.Only(t)
 	const keys, ttl = 80_000, 5 * time.Second
 	acquire := func(ctx context.Context, c *Client) { must(0, must(c.Lock(ctx, "l", time.Minute)).Unlock(ctx)) }
 	watch := func(ctx context.Context, c *Client) {

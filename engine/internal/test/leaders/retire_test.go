@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -86,7 +87,11 @@ func TestCloseTransfersQuiescentGroups(t *testing.T) {
 // TestSeveralNodesCloseTogether stops two of five nodes, which may name each other, and then the rest. Neither a group nor a
 // call of Close may wait for a successor that has stopped.
 func TestSeveralNodesCloseTogether(t *testing.T) {
-	for gap := range 8 {
+	gaps := []int{0, 1, 4}
+	if testlong.Enabled() {
+		gaps = []int{0, 1, 2, 3, 4, 5, 6, 7}
+	}
+	for _, gap := range gaps {
 		t.Run(fmt.Sprint(gap), rig.Virtual(func(t *testing.T) {
 			c, _ := handoverCluster(t, 5, func(c *engine.Config) {
 				c.Groups = 20

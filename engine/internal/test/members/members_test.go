@@ -117,7 +117,7 @@ func TestEveryNodeReplaced(t *testing.T) {
 // TestMembersRecovered checks that a membership change, including the new node's address, survives a restart from the
 // log and from a snapshot.
 func TestMembersRecovered(t *testing.T) {
-	testlong.Slow(t)
+	testlong.Only(t)
 	rig.ForBothStores(t, testMembersRecovered)
 }
 

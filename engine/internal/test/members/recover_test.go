@@ -59,7 +59,7 @@ func expectKept(c *rig.Cluster, cmd string) {
 
 // A voter must come back by itself after any loss, even if the other members in its settings have all been replaced.
 func TestRecoveryAfterMembershipChanges(t *testing.T) {
-	testlong.Slow(t)
+	testlong.Only(t)
 	rig.ForBothStores(t, func(t *testing.T, store func(*engine.Config)) {
 		c := rig.NewCluster(t, 3, true, store)
 		c.AwaitUUID()

@@ -30,15 +30,20 @@ type gridShape struct {
 func TestPacingGrid(t *testing.T) {
 	testlong.Slow(t)
 	const us = time.Microsecond
-	for _, shape := range []gridShape{
+	for i, shape := range []gridShape{
 		{"3 nodes", 3, 1, nil},
 		{"7 nodes", 7, 1, nil},
 		{"fast leader", 3, 1, []wire.NodeID{1}},
 		{"slow leader", 5, 1, []wire.NodeID{2, 3, 4}},
 		{"4 groups", 3, 4, nil},
 	} {
-		for _, roundTrip := range []time.Duration{100 * us, 2000 * us, 10_000 * us, 100_000 * us} {
-			for _, sync := range []time.Duration{50 * us, 1000 * us, 5000 * us, 20_000 * us} {
+		for j, roundTrip := range []time.Duration{100 * us, 2000 * us, 10_000 * us, 100_000 * us} {
+			for k, sync := range []time.Duration{50 * us, 1000 * us, 5000 * us, 20_000 * us} {
+				// The sample has one cell of each shape, and covers every round trip and every sync time.
+				sampled := j == i%4 && k == (i+2)%4
+				if !sampled && !testlong.Enabled() {
+					continue
+				}
 				t.Run(fmt.Sprint(shape.name, "/", roundTrip, "/", sync), rig.Virtual(func(t *testing.T) {
 					newGridCell(t, shape, roundTrip, sync).check()
 				}))

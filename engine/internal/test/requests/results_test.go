@@ -119,7 +119,7 @@ func testResultsBeyondTheBound(t *testing.T) {
 // TestLargeResultsOfSessions checks that every session gets its result, even if the results together exceed
 // ResultsBytesMax.
 func TestLargeResultsOfSessions(t *testing.T) {
-	testlong.Slow(t)
+	testlong.Only(t)
 	synctest.Test(t, testLargeResultsOfSessions)
 }
 
@@ -157,6 +157,7 @@ func testLargeResultsOfSessions(t *testing.T) {
 
 // Concurrent calls share a block. One result that is too large must not cost the other callers theirs.
 func TestLargeResultCostsOthersNothing(t *testing.T) {
+	testlong.Only(t)
 	rig.WithBothStores(t, func(t *testing.T, store func(*engine.Config)) {
 		c := rig.NewCluster(t, 3, false, func(c *engine.Config) { store(c); c.Window = 1 })
 		c.Net.SetFault(transport.Fault{DelayMin: time.Millisecond, DelayMax: time.Millisecond})

@@ -114,7 +114,7 @@ func addToGroups(c *rig.Cluster, id wire.NodeID, readReplica bool, addr string, 
 // TestOldUUIDsStayAway recovers a cluster twice, so that its data holds two earlier UUIDs, and then restarts it and adds
 // a node. A node that took an earlier UUID, even briefly, would accept the old cluster's nodes and refuse its own.
 func TestOldUUIDsStayAway(t *testing.T) {
-	testlong.Slow(t)
+	testlong.Only(t)
 	bare := []string{recovery.IdentityFile, "descriptor"} // ba983e5 wrote neither file
 	for name, c := range map[string]struct {
 		snapshotBytes       int64

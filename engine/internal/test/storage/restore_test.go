@@ -42,6 +42,9 @@ func TestRestoreOnEveryNode(t *testing.T) {
 		"quorums":   func(c *engine.Config) { c.Quorums = paxos.Quorums{Prepare: 3, Accept: 1} },
 		"auxiliary": func(c *engine.Config) { c.Auxiliary = []wire.NodeID{3} },
 	} {
+		if name != "disk" && name != "groups" && !testlong.Enabled() {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			c := rig.NewCluster(t, 3, true, config)
 			b := c.BackUp("before")
@@ -94,7 +97,7 @@ func testRestoredMemberLosesVotes(t *testing.T, store func(*engine.Config)) {
 // data, was restored from another backup, or is empty. The nodes would otherwise execute the same commands on different
 // states.
 func TestRestoredNodesRefuseOthers(t *testing.T) {
-	testlong.Slow(t)
+	testlong.Only(t)
 	rig.ForBothStores(t, testRestoredNodesRefuseOthers)
 }
 

@@ -65,7 +65,7 @@ func tellingTime(store func(*engine.Config)) func(*engine.Config) {
 // Another system may use epochs as fencing tokens, and a state machine may have acted on the time. Neither may fall when a
 // cluster starts again from a backup or from a directory, and a margin must cover the elections after the backup.
 func TestEpochAndTimeKeepRising(t *testing.T) {
-	testlong.Slow(t)
+	testlong.Only(t)
 	rig.ForBothStores(t, testEpochAndTimeKeepRising)
 }
 

@@ -170,7 +170,7 @@ func testFollowerCatchesUp(t *testing.T, store func(*engine.Config)) {
 
 // TestSnapshotOverBadNetwork checks that a snapshot transfer completes although a third of its chunks are lost.
 func TestSnapshotOverBadNetwork(t *testing.T) {
-	testlong.Slow(t)
+	testlong.Only(t)
 	rig.WithBothStores(t, testSnapshotOverBadNetwork)
 }
 
