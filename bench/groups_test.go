@@ -14,6 +14,7 @@ import (
 // TestRunGroups checks that a run with several groups passes the audit, both with a killed leader and with several
 // generators, and that the result records the number of groups.
 func TestRunGroups(t *testing.T) {
+	testlong.Only(t)
 	// This test is not parallel, because other tests' clusters could stall it for its whole short measurement.
 	const groups = 5
 	kill, err := cluster.ParseFault("kill:leader@300ms+500ms")

@@ -234,6 +234,7 @@ func TestRunInProcess(t *testing.T) {
 // TestRunGenerators checks that several generators produce one combined load, with one audit and one history. It also
 // checks that a generator that fails to start ends the run instead of hanging it.
 func TestRunGenerators(t *testing.T) {
+	testlong.Only(t)
 	// This test is not parallel, because other tests' clusters could stall it for its whole short measurement.
 	for _, machine := range []load.SM{load.KV, load.Null} {
 		c := quick(t)
@@ -374,6 +375,7 @@ func TestAuditFindsDuplicatedWrites(t *testing.T) {
 // TestAuditReadsEveryReplica checks that the audit detects a single replica that lost its state. Reading only the
 // leader, or only the first replica to answer, would miss it.
 func TestAuditReadsEveryReplica(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	c := quick(t)
 	c.hooks.Query = func(node int, answer []byte) []byte {
@@ -413,6 +415,7 @@ func TestRunNoticesDeath(t *testing.T) {
 // TestRunReplicaHangs checks that a run with a hung replica still has a result, lists the replica as not read back, and
 // is marked invalid.
 func TestRunReplicaHangs(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	c := quick(t)
 	c.hooks.Converge = time.Second

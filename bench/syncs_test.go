@@ -10,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/internal/slowsync"
 	"github.com/paxbench/paxbench/internal/base/child"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 func needSeccomp(t *testing.T) *slowsync.Disk {
@@ -26,6 +27,7 @@ func needSeccomp(t *testing.T) *slowsync.Disk {
 // TestSyncTime checks that writes wait in both ways of delaying syncs, that a restart does not end the delay, and that
 // the record names the way.
 func TestSyncTime(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	for kind, want := range map[string]string{Process: "by seccomp", InProc: "by the engine"} {
 		t.Run(kind, func(t *testing.T) {

@@ -17,13 +17,14 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/report"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // TestEveryFigure guards against any figure of the load being computed or printed wrongly. It runs loads in virtual
 // time against a store that keeps its own record of each operation, computes the figures from that record without
 // histograms, and looks for them in every output format.
 func TestEveryFigure(t *testing.T) {
-	for _, c := range []struct {
+	cases := []struct {
 		name       string
 		config     load.Config
 		generators int
@@ -35,7 +36,11 @@ func TestEveryFigure(t *testing.T) {
 		{"open, mixed blocks", load.Config{Rate: 1000, Inflight: 16, Reads: 0.7, ReadMode: load.ReadLog}, 1, false},
 		{"open, reads of an empty store", load.Config{Rate: 1000, Inflight: 16, Reads: 1}, 1, false},
 		{"open, mixed calls, 2 generators", load.Config{Rate: 1000, Inflight: 16, Reads: 0.3, API: load.APICall}, 2, false},
-	} {
+	}
+	if !testlong.Enabled() {
+		cases = cases[2:4] // a closed and an open loop
+	}
+	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			l := c.config

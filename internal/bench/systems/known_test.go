@@ -186,6 +186,7 @@ func measureKnown(t *testing.T, p *Plan, options map[string]string, network prox
 // TestKnownLoads checks that each caller has its own client except in the packed variant, and that no figure is better
 // than the system can be.
 func TestKnownLoads(t *testing.T) {
+	testlong.Only(t)
 	r, run := measureKnown(t, &Plan{Outstanding: []int{8, Callers}, Variants: Variants, Slice: 300 * time.Millisecond,
 		Long: 1500 * time.Millisecond}, map[string]string{"exclusive": "true"}, proxy.Network{})
 	c, long := &r.Curves[0], &r.LongRuns[0]
