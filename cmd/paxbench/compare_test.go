@@ -72,6 +72,7 @@ func TestCompareRebuilt(t *testing.T) {
 // TestCompareInterrupted checks that ^C ends a comparison early with a partial result. The test would time out if all
 // 1000 pairs ran.
 func TestCompareInterrupted(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	// A pair that is left out is logged too. Only the next number shows that there is a result.
 	code, out, errs := runCompareProcess(t, program, "pair 2:", func(p *os.Process) { p.Signal(os.Interrupt) },

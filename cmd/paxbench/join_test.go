@@ -99,7 +99,7 @@ func TestUpgradeWithJoinVia(t *testing.T) {
 // TestOneCommandLine gives each node one command line, and only the first node the settings. The lines must bootstrap one
 // cluster, and never a second, and the settings must survive an outage, a lost disk and a restore.
 func TestOneCommandLine(t *testing.T) {
-	testlong.Slow(t)
+	testlong.Only(t)
 	t.Parallel()
 	c := founders(t, 3, 0)
 	start := func(id wire.NodeID, more ...string) {

@@ -64,6 +64,7 @@ func (c rawKV) await(what string, ok func(kv.Stats) bool) {
 // A full store must refuse only growth, and deleting and compacting must make space again. The purged versions and a
 // time to live must survive a backup.
 func TestKVQuotaAndCompaction(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	c := founders(t, 1, 1)
 	c.start(1, "--bootstrap", "--store", "disk", "--kv-quota", "100", "--kv-http", "127.0.0.1:0")

@@ -10,6 +10,7 @@ import (
 // TestMembersClaimsOnlyChanges checks that the members and transfer commands never report a change that did not happen.
 // After a false "done", the operator would stop a node that is still a member.
 func TestMembersClaimsOnlyChanges(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	for _, groups := range []string{"1", "3"} {
 		t.Run(groups, func(t *testing.T) {

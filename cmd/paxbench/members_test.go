@@ -455,6 +455,7 @@ func TestMembersReplaceDead(t *testing.T) {
 // TestMembersGrowAndShrink grows a cluster of real processes to five nodes and shrinks it to three, under load. The
 // cluster must keep accepting writes and lose none, and a removed node must stop leading.
 func TestMembersGrowAndShrink(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	c := bootstrapThree(t, 5)
 	l := c.load()
@@ -583,6 +584,7 @@ func TestMembersOtherModes(t *testing.T) {
 // TestMembersMayBeDone checks that a membership change is reported with an unknown outcome if the only node dies or
 // the command is interrupted while the change is in progress. The command must not report it as not done.
 func TestMembersMayBeDone(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	addr := freeAddrs(t, 1)[0]
 	dir := filepath.Join(t.TempDir(), "data")
@@ -692,6 +694,7 @@ func TestMembersMove(t *testing.T) {
 // with new addresses in --peers. It also checks that a subscriber gets an error, instead of waiting forever, when its
 // node is removed.
 func TestInitialMembersMoveByPeers(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	c := bootstrapThree(t, 6)
 	for id := range wire.NodeID(3) {

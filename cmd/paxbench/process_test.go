@@ -115,6 +115,7 @@ func TestRunCommand(t *testing.T) {
 // TestOps checks that the default duration does not cut --ops short, and that a run is invalid if it ends before a
 // scheduled fault is injected.
 func TestOps(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	code, out, errs := spawn(t, "run", "--nodes", "1", "--cluster", "inproc", "--clients", "1", "--inflight", "8",
 		"--ops", "100", "--warmup", "0",
@@ -267,6 +268,7 @@ func mustEnd(t *testing.T, pids []int) {
 // TestInterrupt checks that the first ^C produces a result marked as partial and that a second ^C exits immediately.
 // The child processes must exit in both cases, and also when the parent gets SIGKILL.
 func TestInterrupt(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	long := func() []string { return small(t, "--duration", "60s", "-q=false") }
 	t.Run("once", func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -13,6 +14,7 @@ import (
 // environment variables, as under the files in deploy/. The advice must not be refused, and must bring the node back.
 // A flag that is unsafe to keep must say so, both in the advice and in the log.
 func TestAdviceUnderSupervisor(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	auto := []string{"--start", "auto"}
 	refused := func(c *memberCluster, id wire.NodeID, flags []string, advice ...string) {
@@ -81,6 +83,7 @@ func TestAdviceUnderSupervisor(t *testing.T) {
 // and has grown since. No message may suggest a flag that would let the node vote without the record that it has
 // lost. Repairing the log from the other nodes must work and lose no write.
 func TestGrownClusterTornLog(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	c := founders(t, 3, 1)
 	c.start(1, "--bootstrap")

@@ -334,6 +334,7 @@ func TestBackupSkipsOddReplica(t *testing.T) {
 // The state of a store on disk may not fit into memory. The command that restore prints must therefore name the store, and a
 // node with --join-via must use it although no other node answers.
 func TestRestoreNamesStore(t *testing.T) {
+	testlong.Only(t)
 	c := startStores(t, "--store", "disk")
 	file, dir := filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "new")
 	c.expect(exitOK, c.online("backup", "-o", file))

@@ -100,6 +100,7 @@ func TestMoveToTLS(t *testing.T) {
 
 // TestRunEncrypted checks that a run with --encrypt succeeds and that its record shows the setting.
 func TestRunEncrypted(t *testing.T) {
+	testlong.Only(t)
 	t.Parallel()
 	code, out, errs := spawn(t, "run", "--encrypt", "--data-dir", t.TempDir(), "--allow-tmpfs", "--no-probe",
 		"--clients", "2", "--warmup", "100ms", "--duration", "500ms", "--format", "json", "-q")

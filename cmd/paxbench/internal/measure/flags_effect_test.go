@@ -131,6 +131,9 @@ func TestEveryFlagHasAnEffect(t *testing.T) {
 		if !measures {
 			continue
 		}
+		if name != "run" && !testlong.Enabled() { // the other commands share most of its flags
+			continue
+		}
 		base := strings.Fields(name + " " + line + " --seed=1")
 		usual, messages := intent(base...)
 		if again, _ := intent(base...); usual == "" || again != usual || messages != "" {
