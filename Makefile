@@ -81,9 +81,8 @@ newcomer: ## the README's two commands as the user nobody, from an archive of HE
 
 # gotest runs go test with the arguments $(1), and prints progress and failures (internal/test/testlog, with the flags $(2)).
 # It appends the results to the file $TEST_LEDGER, if that is set, for .ci/audit. The command is linked once for all
-# packages. Most tests wait more than they compute, so more of them run at a time than there are cores. 'make lint'
-# vets. The compiler is faster if it collects garbage only when it nears the memory limit. Two runs at the same time need
-# different values of TEST_BIN, or one could replace the programs that the other is using.
+# packages. 'make lint' vets. The compiler is faster if it collects garbage only when it nears the memory limit. Two runs
+# at the same time need different values of TEST_BIN, or one could replace the programs that the other is using.
 #
 # Go's test cache knows a program that a test has started by its size and time, so an unchanged binary stays untouched.
 define gotest
@@ -105,6 +104,8 @@ test quick: UNCACHED :=
 # These packages take the longest, so they start first.
 SLOWEST := ./cmd/paxbench ./engine/client ./engine/internal/test/...
 
+# Four packages at a time keep two cores busy while some tests wait for timers and disks. The run is then bound by CPU
+# time, over half of it for compiling and linking, so more parallelism gains nothing.
 test: ## all tests but the long ones, unless their result is cached (TESTFLAGS=-count=1 runs all, -v names each)
 	$(call gotest,-p 4 -parallel 4 $(SLOWEST) ./...)
 
@@ -117,7 +118,7 @@ LONG_TESTS = $(shell awk -F '[ ()]' '/^func /{name=$$2} /testlong\.(Only|Enabled
 LONG_PACKAGES = $(filter $(shell $(GO) list $(or $(PACKAGES),./...)),$(shell $(GO) list ./cmd/paxbench $(sort $(dir $(LONG_FILES)))))
 
 long: export TEST_LONG := 1
-long: ## the long tests: exhaustive searches, long fault scenarios, and upgrades from the releases; needs the repository's history (PACKAGES=./engine/... for some)
+long: ## the long tests: searches and sweeps at full size, costly cluster scenarios, and upgrades from the releases; needs the repository's history (PACKAGES=./engine/... for some)
 	$(call gotest,-p 2 -parallel 3 -run '^($(LONG_TESTS))$$' \
 	  $(or $(LONG_PACKAGES),$(error found no long test in '$(PACKAGES)'; name packages like ./engine)))
 
@@ -192,6 +193,7 @@ actionlint: ## the workflows of .github (pinned; fetched on first use)
 
 # Before Go 1.27 the end of -fuzztime itself may be reported as a failure, "context deadline exceeded"
 # (go.dev/issue/75804). A finding always names the file that the failing input was written to.
+fuzz: export TEST_LONG := 1
 fuzz: ## every fuzz target for FUZZTIME=30s each
 	@log=$$(mktemp); trap 'rm -f $$log' EXIT; \
 	grep -rHoE --include='*_test.go' '^func Fuzz[A-Za-z0-9_]*' . | sort | while IFS=: read -r file decl; do \
