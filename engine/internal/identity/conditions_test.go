@@ -53,7 +53,10 @@ func TestWhatANodePresents(t *testing.T) {
 	vary(t, "intact", shows(flagIntact), asIs, nil, changes{"a copy": func(x *situation) { x.behind = true }})
 	vary(t, "count on record", func(x *situation) bool { return x.identity(x.v, x.s).Details.Get(metStartsKey) != "" },
 		confirmed, changes{"bootstrap": func(x *situation) { x.own.confirmed = false }}, changes{"never met": neverMet})
-	vary(t, "older", shows(transport.Older), func(x *situation) { x.s.Starts-- }, nil, changes{"this node is empty": isEmpty})
+	vary(t, "older", shows(transport.Older), func(x *situation) { x.s.Starts-- }, changes{"this node is empty": isEmpty},
+		changes{"never met": neverMet})
+	vary(t, "replaced", shows(forgotten), all(peerIs(empty), func(x *situation) { x.s.Directory++ }), nil,
+		changes{"this node is empty": isEmpty})
 	vary(t, "forgotten", shows(forgotten), all(confirmed, neverMet, peerIs(empty)), nil,
 		changes{"met on that directory": func(x *situation) { x.own.meet(2, meeting{2, 2, 2}) }})
 	vary(t, "abandoned", shows(transport.Older), all(peerIs(transport.Joining), func(x *situation) {

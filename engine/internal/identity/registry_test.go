@@ -233,6 +233,25 @@ func TestOlderCopy(t *testing.T) {
 	}
 }
 
+// A peer that has yet to vote is a witness too. The node may have chosen values with the third member meanwhile.
+func TestOlderCopyBesideEmptyPeer(t *testing.T) {
+	w := newTestNet(t)
+	a, b, c := w.start("a", 1, nil, nil), w.start("b", 2, nil, nil), w.start("c", 3, nil, nil)
+	w.meet(a, b, c)
+	copied := c.own
+	c = w.start("c", 3, c.disk, nil)
+	c.Voted()
+	w.meet(a, b, c)
+	old := w.start("old", 3, c.disk, nil)
+	old.own = copied
+	old.own.starts++ // account for the start on the copy
+	old.Voted()
+	w.call(old, a)
+	if len(old.recoveries) != 1 || !strings.Contains(old.recoveries[0], "older copy") {
+		t.Errorf("recoveries %q", old.recoveries)
+	}
+}
+
 // TestTwoClusters checks that members of two clusters with the same cluster ID reject each other.
 func TestTwoClusters(t *testing.T) {
 	w := newTestNet(t)

@@ -103,10 +103,12 @@ func (st *state) checkHistory(v view, s transport.Standing) transport.Flags {
 	ours := s.Founding != 0 && s.Founding == st.own.uuid
 	recoveries := compareRecoveries(s.Starts, m.starts)
 	switch joins := s.Flags&transport.Joining != 0; {
-	case s.Flags&transport.Suspect != 0 || st.empty:
+	case s.Flags&transport.Suspect != 0:
 		return 0
+	case st.empty && (!met || m.directory != s.Directory):
+		return 0 // the cluster may be bootstrapping again; an earlier start of the same directory has no such excuse
 	case joins && s.Flags&transport.Empty != 0:
-		if v.member {
+		if v.member && !st.empty {
 			return transport.Forgotten
 		}
 		return 0
