@@ -270,7 +270,9 @@ func (p *proc) driverConfig() engine.DriverConfig {
 		Event:  p.event,
 		Chosen: func(g wire.GroupID, s wire.Slot, b wire.Ballot, v wire.Batch) { w.oracles[g-1].delivered(p, s, b, v) },
 	}
-	hidden.In(&config).SpeedInterval = 2 * w.k.Tick // faults last too briefly for the default
+	if w.linksOutrunClients() { // padded reports at this pace would overfill a narrower link
+		hidden.In(&config).SpeedInterval = 2 * w.k.Tick // faults last too briefly for the default
+	}
 	hidden.In(&config).BatchInterval = w.k.cpuInterval
 	return config
 }
