@@ -18,6 +18,7 @@ type leader struct {
 	// element is nil if its slot is already chosen.
 	pending      []*wire.Buffer
 	barrier      wire.Slot // slot of the no-op that this leader proposed on election; reads wait until it is chosen
+	unrecorded   wire.Slot // see recordOldSlots
 	voted        wire.Slot // the highest slot in which our vote at this ballot is durable
 	began        uint64    // tick at which this leadership began
 	proposed     uint64    // tick of the last new proposal
@@ -72,6 +73,9 @@ func (l *leader) finish(found []foundVote, put func(wire.Slot, *wire.Buffer)) {
 		case s <= l.learner.chosen:
 			put(s, nil)
 		case v.chosen:
+			if e := l.log.get(s); e != nil && e.chosen {
+				l.unrecorded = s
+			}
 			l.learner.learn(s, &v.Vote)
 			put(s, nil)
 		case v.Ballot != 0 && !plant.Is(plant.BarrierOverVotes):
@@ -243,6 +247,7 @@ func (l *leader) tick() bool {
 	if l.leading == nil {
 		return false
 	}
+	l.recordOldSlots()
 	l.reads.confirm() // after a membership change, the replies that have already arrived may be a quorum
 	l.readQuorum = 0
 	if l.now >= l.nextHeartbeat() || l.partialRound && len(l.reads.queue) > 0 {
@@ -253,6 +258,14 @@ func (l *leader) tick() bool {
 		}
 	}
 	return true
+}
+
+// recordOldSlots records the chosen prefix once it covers the slots that we saw chosen out of order at an earlier ballot.
+// Nothing else in the log shows that they are chosen, so a restart would hold all later values in memory.
+func (l *leader) recordOldSlots() {
+	if l.unrecorded <= l.learner.chosen {
+		l.acceptor.recordPrefix(l.unrecorded)
+	}
 }
 
 // withLogSpace returns the nodes that have not reported a full log.
