@@ -26,8 +26,13 @@ jobs:
         env:
           CHROMIUM: google-chrome # for make pages; the runner image includes it
 
+  # A job may take six hours, which leaves no margin for all steps together.
   nightly:
     if: github.event_name == 'schedule'
+    strategy:
+      fail-fast: false
+      matrix:
+        job: [searches, tests, last]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     steps:
@@ -38,4 +43,24 @@ jobs:
         with:
           go-version: 1.26.x # go-version-file would select 1.26.0
           check-latest: true
-      - run: sudo env "CI=$CI" "HOME=$HOME" "PATH=$PATH" GOTOOLCHAIN=local .ci/nightly
+      - run: sudo env "CI=$CI" "HOME=$HOME" "PATH=$PATH" GOTOOLCHAIN=local .ci/nightly --job ${{ matrix.job }}
+      - if: ${{ !cancelled() }}
+        uses: actions/upload-artifact@v6
+        with:
+          name: ledger-${{ matrix.job }}
+          path: .test/nightly.json
+          include-hidden-files: true
+          retention-days: 7
+
+  nightly-audit:
+    if: ${{ !cancelled() && github.event_name == 'schedule' }}
+    needs: nightly
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/download-artifact@v6
+        with:
+          pattern: ledger-*
+          path: .test
+      - run: cat .test/ledger-*/nightly.json >.test/nightly.json && .ci/audit nightly .test/nightly.json
