@@ -304,10 +304,24 @@ func (w *world) checkStalledLeader() {
 // the configured limit, because the engine waits longer after repeated hangs.
 func (w *world) checkHungLeader() {
 	for _, p := range w.procs {
+		if p.hungUntil <= w.now {
+			continue
+		}
+		w.awaitSuccessors(p)
 		limit := time.Duration(float64(8*w.k.hangTicks())*float64(w.k.Tick)/0.95) + 4*w.timeout()
-		if p.hungUntil > w.now && !w.runUntil(w.now+int64(limit), func() bool { return !p.leads() }) {
+		if !w.runUntil(w.now+int64(limit), func() bool { return !p.leads() }) {
 			w.fail("L4", p.id, 0, "still leads %v after its state machine began to hang: %s", limit, w.roles())
 		}
+	}
+}
+
+// awaitSuccessors runs while p leads, until in each group a working voter has applied the slots that are chosen now. L4
+// needs a state machine that is current, and the others may first have to replay their logs.
+func (w *world) awaitSuccessors(p *proc) {
+	for _, o := range w.oracles {
+		chosen := o.prefix
+		current := func(q *proc) bool { return o.workingVoter(q) && q.reps[o.g-1].applied >= chosen }
+		w.runUntil(w.now+int64(time.Minute), func() bool { return !p.leads() || slices.ContainsFunc(w.procs, current) })
 	}
 }
 

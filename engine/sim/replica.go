@@ -22,6 +22,7 @@ type replica struct {
 
 	evicted    int64       // Status.EvictedBytes after the last loop iteration
 	candidacy  wire.Ballot // the ballot that was in phase 1 after the last loop iteration, or 0
+	trimmed    wire.Slot   // Status.Trimmed after the last loop iteration
 	leaseReads uint64      // value of d.LeaseReads when it was last read
 
 	answers   answers
@@ -197,8 +198,11 @@ func (r *replica) checkEviction(st *paxos.Status) {
 	if st.Role == paxos.Preparing {
 		candidacy = st.Ballot
 	}
-	if candidacy != 0 && candidacy == r.candidacy && st.EvictedBytes > r.evicted {
+	evicts := st.EvictedBytes > r.evicted && st.Trimmed == r.trimmed // a trim corrects the index's estimate of the bytes
+	if candidacy != 0 && candidacy == r.candidacy && evicts {
 		r.p.w.fail("S4", r.p.id, st.Applied, "evicts its own votes during phase 1 of ballot %v", st.Ballot)
 	}
-	r.evicted, r.candidacy = st.EvictedBytes, candidacy
+	r.evicted = st.EvictedBytes
+	r.trimmed = st.Trimmed
+	r.candidacy = candidacy
 }
