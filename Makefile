@@ -42,7 +42,7 @@ RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 
-.PHONY: help build cross portable arm64 newcomer test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses survivors recovery-mutants planted upgrade-test compose-test explore model bench run check results results-own results-grid results-gains results-wire results-chores results-cloud results-systems results-conditions results-filled report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test tags clean
+.PHONY: help build cross portable arm64 newcomer test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses survivors recovery-mutants planted upgrade-test compose-test vm-test explore model bench run check results results-own results-grid results-gains results-wire results-chores results-cloud results-systems results-conditions results-filled report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test tags clean
 
 # Each group of 'make help' has a title and a pattern for its targets. A target belongs to the first group that matches.
 HELP := Everyday=help|build|run|quick|test|lint|check|clean
@@ -156,6 +156,7 @@ lint: ## gofmt, go vet, staticcheck (pinned; fetched on first use)
 	$(GO) vet -tags nogroupcommit ./engine/internal/commit
 	$(GO) vet -tags pages ./bench/report
 	$(GO) vet -tags compose ./deploy
+	$(GO) vet -tags vm ./internal/test/vm
 	$(STATICCHECK) ./...
 
 peers-vet: ## build and vet the module bench/peers and its nested module
@@ -223,6 +224,12 @@ upgrade-test: ## clusters of each release in every mode, upgraded node by node u
 
 compose-test: ## build the image, and follow the manual's recipes for Compose; needs Docker and the repository's history, but pulls no image
 	$(call gotest,-timeout 60m -tags compose -run '^TestCompose$$' ./deploy,-logs)
+
+vm-test: .test/vm/root.ext4 ## power cuts, the systemd unit and --cpu-limit on a stock kernel in QEMU, about 15 minutes; needs root, QEMU, mmdebstrap and the repository's history (RUN=regexp)
+	$(call gotest,-timeout 90m -tags vm -run '$(value RUN)' ./internal/test/vm,-logs)
+
+.test/vm/root.ext4: .ci/vm-image
+	.ci/vm-image $(@D)
 
 search: ## random inputs to the core alone, in all modes, with new seeds for FOR=5m
 	$(GO) test -count 1 -timeout 0 -run '^TestRandomSchedules$$' -v ./engine/paxos -args -paxos.for=$(FOR)

@@ -8,9 +8,5 @@
 //
 // The test binary also runs in the guest, as an agent that the tests call over a serial port.
 //
-// The tests need the build tag vm, root on linux/amd64, QEMU, mmdebstrap, Debian's archive keys and the repository's
-// history. The first run downloads the guest's system into .test/vm; delete that directory to get a newer kernel.
-//
-//	make vm-test
-//	make vm-test RUN=PowerCuts/xfs
+// The tests need the build tag vm. Run them with 'make vm-test'; see docs/internals/testing.md.
 package vm
