@@ -176,7 +176,7 @@ func (st *store) commitIfDue(retry bool) {
 // maintain handles an itemSnapshot for a DiskStateMachine.
 func (st *store) maintain(it *item) {
 	wanted := (it.asked || st.a.snapshots.Wanted()) && !st.a.snapshots.Busy()
-	needed := wanted || it.vacate || st.a.snapshots.CommitExpedited()
+	needed := st.a.snapshots.TakeExpedited() || wanted || it.vacate
 	if !needed && !st.a.snapshots.CommitOverdue() {
 		st.commitIfDue(true)
 		st.a.snapshots.RemoveUnused()

@@ -24,7 +24,9 @@ type store struct {
 	closing         bool         // the node has stopped, but still holds the directory for a last commit
 	keepLog         bool         // see KeepLog
 
-	dueAt   atomic.Int64  // when the applied slots must be committed, 0 if they are, or expedited
+	expedited atomic.Bool // see ExpediteCommit
+
+	dueAt   atomic.Int64  // when a commit must begin or be confirmed, or 0 if all applied slots are durable
 	durable atomic.Uint64 // slot of the last durable commit
 	trimmed atomic.Uint64 // the log holds the slots after this one
 
@@ -53,12 +55,9 @@ type WriteBuffer interface{ WriteBufferFull() bool }
 
 const bufferedCommitBytes = 32 << 20
 
-// commitAge is how long an applied slot may stay uncommitted. It bounds the work after a crash if commands are slow or
-// rare.
+// commitAge is how long an applied slot may wait for its commit to begin. It bounds the work after a crash if commands are
+// slow or rare.
 const commitAge = 10 * time.Second
-
-// expedited is the value of store.dueAt after ExpediteCommit.
-const expedited = -1
 
 // Uncommitted notes that the store has executed commands since its last commit. Only the applier may call it.
 func (k *Keeper) Uncommitted() {
@@ -71,24 +70,24 @@ func (k *Keeper) Uncommitted() {
 // commit does so earlier. Only the applier may call it.
 func (k *Keeper) Committing() { k.store.dueAt.Store(k.host.Now() + int64(commitAge)) }
 
-// CommitOverdue reports whether the store has had uncommitted slots for commitAge, or since ExpediteCommit.
+// CommitOverdue reports whether the applier must begin or confirm a commit, because of its age or of ExpediteCommit.
 func (k *Keeper) CommitOverdue() bool {
 	at := k.store.dueAt.Load()
-	return at == expedited || at != 0 && k.host.Now() >= at
+	return k.store.expedited.Load() || at != 0 && k.host.Now() >= at
 }
 
-// CommitExpedited reports whether ExpediteCommit has asked for a commit that is still missing.
-func (k *Keeper) CommitExpedited() bool { return k.store.dueAt.Load() == expedited }
-
-// ExpediteCommit asks for a store's uncommitted slots to be made durable at once, and reports whether that is news. It is for
-// a full log, which cannot be trimmed without a commit, and takes no further slot that could trigger one.
+// ExpediteCommit asks for a store's uncommitted slots to be made durable at once, and reports whether that is a new
+// request. A full log needs it: it cannot be trimmed without a commit, and takes no further slot that could trigger one.
+// After a failed checkpoint it does nothing, because a retry is scheduled.
 func (k *Keeper) ExpediteCommit() bool {
-	if k.store == nil {
+	if k.store == nil || k.store.dueAt.Load() == 0 || k.failed.Load() {
 		return false
 	}
-	at := k.store.dueAt.Load()
-	return at != 0 && at != expedited && k.store.dueAt.CompareAndSwap(at, expedited)
+	return !k.store.expedited.Swap(true)
 }
+
+// TakeExpedited reports whether ExpediteCommit has made a request since the last call. Only the applier may call it.
+func (k *Keeper) TakeExpedited() bool { return k.store.expedited.Swap(false) }
 
 // Closing permits one more checkpoint after the node has stopped, and reports whether there is anything to commit.
 func (k *Keeper) Closing() bool {
