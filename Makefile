@@ -138,7 +138,7 @@ compat: ## compare the API, commands, flags, JSON fields and metrics with the re
 check: ## everything that a change must pass; .ci/run has the list
 	@.ci/run
 
-race: ## all tests under the race detector (PACKAGES=./engine/... for some)
+race: ## the tests of 'make test' under the race detector (TEST_LONG=1 adds the long ones, PACKAGES=./engine/... for some)
 	$(call gotest,-race $(or $(PACKAGES),./...))
 
 invariants: ## tests of the library with released buffers poisoned and the costly checks on

@@ -18,7 +18,7 @@ type leader struct {
 	// element is nil if its slot is already chosen.
 	pending      []*wire.Buffer
 	barrier      wire.Slot // slot of the no-op that this leader proposed on election; reads wait until it is chosen
-	unrecorded   wire.Slot // see recordOldSlots
+	unrecorded   wire.Slot // the last slot that we saw chosen out of order at an earlier ballot, or 0
 	voted        wire.Slot // the highest slot in which our vote at this ballot is durable
 	began        uint64    // tick at which this leadership began
 	proposed     uint64    // tick of the last new proposal

@@ -3,7 +3,7 @@ package paxos
 import "github.com/paxbench/paxbench/wire"
 
 // This file decides whose messages a replica acts on. Any node may connect, because it may have joined while this
-// replica was down, but only a member's messages have an effect. There are two exceptions:
+// replica was down, but only a member's messages change its state. There are two exceptions:
 //
 //   - A leader that has been removed is still heard at its current ballot, so that it can complete its own removal.
 //   - A replica that hears from no leader accepts a newer configuration from a node that it does not know yet.
@@ -115,7 +115,7 @@ func (r *Replica) continuesTerm(m *wire.Message) bool {
 }
 
 // seeksCluster reports whether messages of this kind are sent by a node that is starting, lagging or without a leader.
-// If a removed node sends one, it has not yet learned of its removal.
+// If a removed node sends one, it may not know of its removal.
 func seeksCluster(k wire.Kind) bool {
 	switch k {
 	case wire.KindProbe, wire.KindPrepare, wire.KindBack, wire.KindHealRequest, wire.KindFetch:

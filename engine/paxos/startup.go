@@ -101,7 +101,8 @@ func (rc *recovery) expectsWitness() bool {
 	answered := rc.members.voters.without(rc.self) &^ silent
 	leader := rc.index(rc.election.leader)
 	led := leader >= 0 && answered.has(leader) && rc.members.canChoose(answered)
-	member := rc.members.replicationTargets().has(rc.self) // by its own log; a node that peers have removed can still vote
+	// Only our own log counts, because a member that has missed our removal would still count our vote.
+	member := rc.members.replicationTargets().has(rc.self)
 	if led || !member {
 		return false
 	}

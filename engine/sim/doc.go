@@ -193,7 +193,8 @@
 //     checkStalledLeader, checkHungLeader).
 //   - L2: a slot is chosen within 12 election timeouts if only a star or chain of links is up (partial, checkProgress).
 //   - L3: few ballots are used after the faults end (countBallot).
-//   - L5, L6: every node catches up and every request completes (checkCaughtUp, checkReplies, checkCallsEnd).
+//   - L5, L6: every node catches up and every request completes (checkCaughtUp, checkReplies, checkCallsEnd,
+//     checkRoomForClients).
 //   - L7: snapshot transfers and fetches stop once all nodes have caught up (checkCatchUpEnds).
 //   - L8: a pending membership change ends, and a new one succeeds (checkChangesEnd, checkChangeSucceeds).
 //   - L9: once all nodes are up, auxiliary nodes hold no votes and are not asked to vote (engagedReplica).

@@ -106,9 +106,9 @@ func (st *state) checkHistory(v view, s transport.Standing) transport.Flags {
 	case s.Flags&transport.Suspect != 0:
 		return 0
 	case st.empty && (!met || m.directory != s.Directory):
-		return 0 // the cluster may be bootstrapping again; an earlier start of the same directory has no such excuse
+		return 0 // an empty node judges only a directory that it has met, because the cluster may be bootstrapping again
 	case joins && s.Flags&transport.Empty != 0:
-		if v.member && !st.empty {
+		if v.member && !st.empty { // an empty node cannot know who votes
 			return transport.Forgotten
 		}
 		return 0

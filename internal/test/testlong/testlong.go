@@ -1,6 +1,6 @@
 // Package testlong marks the tests that are too slow for 'make test': exhaustive searches, tests that compile
-// other builds, and cluster scenarios that take more than a second or two of CPU time, unless no cheaper test covers
-// their area. 'make long' runs them, and so does 'make check'.
+// other builds, and costly cluster scenarios. 'make long' runs them, and so does 'make check'. docs/internals/testing.md
+// says when to mark a test.
 //
 // The Makefile finds these tests by searching for this package's name, so use it in the body of the test function
 // itself, not in a helper.
