@@ -37,7 +37,7 @@ func Amend(c Config) error {
 	case rep.Verdict.Torn: // the torn write may have been a vote
 		return voted
 	}
-	return writeIdentity(c.FS, c.Dir, Identity{Cluster: c.Cluster, Node: c.Node, Members: c.Members, Protocol: c.Protocol})
+	return writeIdentity(c.FS, c.Dir, c.identity())
 }
 
 // newerMark is appended to the protocol name in the identity file to keep builds up to ba983e5 from opening the log.

@@ -199,17 +199,22 @@ func openIdentity(c *Config) (id Identity, made bool, err error) {
 			Reason: "the identity file exists, but all log segments are missing"}
 	case ok:
 		return id, false, id.check(c)
-	case segments:
+	case segments && !untouched(c, c.identity(), names): // otherwise a bootstrap was interrupted
 		return id, false, &IdentityError{c.Dir, identityLost}
 	}
 	return id, false, fmt.Errorf("wal: %s: %w", c.Dir, ErrNotBootstrapped)
+}
+
+// identity returns the identity of a log that is created with c.
+func (c *Config) identity() Identity {
+	return Identity{Cluster: c.Cluster, Node: c.Node, Members: c.Members, Protocol: c.Protocol}
 }
 
 // bootstrap removes the leftovers of an interrupted bootstrap and creates a new log. The log exists once its identity
 // file has been renamed into place. A crash before that leaves at most an empty first segment, which the next bootstrap
 // replaces.
 func bootstrap(c *Config, names []string) (Identity, error) {
-	id := Identity{Cluster: c.Cluster, Node: c.Node, Members: c.Members, Protocol: c.Protocol}
+	id := c.identity()
 	for _, n := range names {
 		if err := clearLeftover(c, id, n); err != nil {
 			return id, err

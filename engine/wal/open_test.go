@@ -178,8 +178,7 @@ func bootOrOpen(t *testing.T, m *vfs.Mem, what string) {
 	if err == nil {
 		return
 	}
-	var ident *IdentityError
-	if !errors.Is(err, ErrNotBootstrapped) && !errors.As(err, &ident) {
+	if !errors.Is(err, ErrNotBootstrapped) { // an unattended node bootstraps after no other error
 		t.Fatalf("%s: open: %v", what, err)
 	}
 	l := bootstrapped(t, memConfig(m))

@@ -88,7 +88,7 @@ func rejoin(c *Config, why string) error {
 			}
 		}
 	}
-	return makeLog(c, Identity{Cluster: c.Cluster, Node: c.Node, Members: c.Members, Protocol: c.Protocol})
+	return makeLog(c, c.identity())
 }
 
 // checkOwner returns an error if the directory belongs to another node or cluster, which means that the operator passed
