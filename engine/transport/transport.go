@@ -139,7 +139,8 @@ func (r Reject) hint() string {
 		return "it finds another process, or none, at this node's address: " +
 			"stop the other process or, if this node has moved, run paxbench members move"
 	case RejectForgotten:
-		return "this node has taken part before, and its data directory is empty or an older copy"
+		return "either it still waits for other members, or this node has taken part before, and its data directory is " +
+			"empty or an older copy: its log says which"
 	case RejectSettings:
 		return "one of its settings differs from this node's: its log names the setting and both values"
 	case RejectUnconfirmed:
