@@ -109,6 +109,9 @@ func (d *disk) index(t byte, number uint64, suffix, key []byte, listed bool) {
 		}
 	}
 	d.dirty.put(entry, d.encoded)
+	if t == tableDeadRows { // otherwise a compaction would begin by sorting all that a prefix deletion has left
+		d.dirty.tables[t].sort()
+	}
 }
 
 // keys implements store.

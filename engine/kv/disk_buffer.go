@@ -18,7 +18,7 @@ type buffer struct {
 
 type bufferTable struct {
 	index   map[string]uint32 // positions in entries
-	entries []bufferEntry
+	entries bufferEntries
 
 	// Writes don't maintain order. Reading in key order first adds the entries from the position sorted on.
 	order  order
@@ -26,6 +26,31 @@ type bufferTable struct {
 }
 
 type bufferEntry struct{ key, value []byte }
+
+// bufferEntries is a list that grows in chunks. Copying a single slice would stall every replica at the same command, for tens
+// of milliseconds.
+type bufferEntries struct {
+	chunks [][]bufferEntry // all but the last are full
+	len    int
+}
+
+const chunkEntries = 1024
+
+func (l *bufferEntries) at(i uint32) *bufferEntry { return &l.chunks[i/chunkEntries][i%chunkEntries] }
+
+// add appends an entry, and returns its position.
+func (l *bufferEntries) add(key, value []byte) uint32 {
+	switch {
+	case l.len == 0: // the first chunk grows gradually, because most buffers stay small
+		l.chunks = [][]bufferEntry{nil}
+	case l.len%chunkEntries == 0:
+		l.chunks = append(l.chunks, make([]bufferEntry, 0, chunkEntries))
+	}
+	last := &l.chunks[len(l.chunks)-1]
+	*last = append(*last, bufferEntry{key, value})
+	l.len++
+	return uint32(l.len - 1)
+}
 
 const bufferEntryOverhead = 80
 
@@ -36,7 +61,7 @@ func (b *buffer) memory() int { return 2*b.data - b.bodies + b.bodies/8 + b.coun
 func (b *buffer) get(key []byte) (value []byte, ok bool) {
 	t := &b.tables[key[0]]
 	if i, ok := t.index[string(key)]; ok {
-		return t.entries[i].value, true
+		return t.entries.at(i).value, true
 	}
 	return nil, false
 }
@@ -46,7 +71,7 @@ func (b *buffer) put(key, value []byte) {
 	b.bodies += bodyLen(value)
 	t := &b.tables[key[0]]
 	if i, ok := t.index[string(key)]; ok {
-		e := &t.entries[i]
+		e := t.entries.at(i)
 		b.bodies -= bodyLen(e.value)
 		if b.data -= cap(e.value); b.viewed {
 			e.value = nil
@@ -60,22 +85,31 @@ func (b *buffer) put(key, value []byte) {
 	}
 	p := append(append(make([]byte, 0, len(key)+len(value)+2), key...), value...) // versions and slots grow
 	// The key never changes. Sharing it saves an allocation, and a cache miss in every lookup.
-	t.index[unsafe.String(&p[0], len(key))] = uint32(len(t.entries))
-	t.entries = append(t.entries, bufferEntry{p[:len(key)], p[len(key):]})
+	t.index[unsafe.String(&p[0], len(key))] = t.entries.add(p[:len(key)], p[len(key):])
 	b.data, b.count = b.data+cap(p), b.count+1
+}
+
+// before returns a function that reports whether the entry at a position comes before key.
+func (t *bufferTable) before(key []byte) func(uint32) bool {
+	return func(i uint32) bool { return bytes.Compare(t.entries.at(i).key, key) < 0 }
+}
+
+// sort adds the new entries to the order.
+func (t *bufferTable) sort() {
+	for ; t.sorted < t.entries.len; t.sorted++ {
+		t.order.set(t.sorted, true, t.before(t.entries.at(uint32(t.sorted)).key))
+	}
 }
 
 // from yields the entries of a table from the given key on, in key order.
 func (b *buffer) from(key []byte) iter.Seq2[[]byte, []byte] {
 	t := &b.tables[key[0]]
-	before := func(key []byte) func(uint32) bool {
-		return func(i uint32) bool { return bytes.Compare(t.entries[i].key, key) < 0 }
-	}
-	for ; t.sorted < len(t.entries); t.sorted++ {
-		t.order.set(t.sorted, true, before(t.entries[t.sorted].key))
-	}
+	t.sort()
 	return func(yield func(key, value []byte) bool) {
-		t.order.positions(before(key))(func(i uint32) bool { return yield(t.entries[i].key, t.entries[i].value) })
+		t.order.positions(t.before(key))(func(i uint32) bool {
+			e := t.entries.at(i)
+			return yield(e.key, e.value)
+		})
 	}
 }
 
@@ -83,7 +117,7 @@ func (b *buffer) from(key []byte) iter.Seq2[[]byte, []byte] {
 func (b *buffer) view(from []byte, q keyRange) (t bufferTable) {
 	var leaf []uint32
 	b.from(from)(func(key, value []byte) bool {
-		leaf, t.entries = append(leaf, uint32(len(leaf))), append(t.entries, bufferEntry{key, value})
+		leaf = append(leaf, t.entries.add(key, value))
 		q.limit -= uint64(btoi(len(value) > 0))
 		return int64(q.limit) >= 0 && bytes.HasPrefix(key[1:], q.prefix)
 	})
@@ -94,9 +128,11 @@ func (b *buffer) view(from []byte, q keyRange) (t bufferTable) {
 // all yields every entry. It may run concurrently with get and from.
 func (b *buffer) all(yield func(key, value []byte) bool) {
 	for t := range b.tables {
-		for _, e := range b.tables[t].entries {
-			if !yield(e.key, e.value) {
-				return
+		for _, chunk := range b.tables[t].entries.chunks {
+			for _, e := range chunk {
+				if !yield(e.key, e.value) {
+					return
+				}
 			}
 		}
 	}

@@ -58,7 +58,7 @@ func (d *diskReader) entries(from []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, value []byte) bool) {
 		all := func(yield func(key, value []byte) bool) { d.failed(d.from.Range(from, []byte{from[0] + 1}, yield)) }
 		for _, b := range d.buffers {
-			if !b.durable && len(b.tables[from[0]].entries) > 0 {
+			if !b.durable && b.tables[from[0]].entries.len > 0 {
 				all = merge(b.from(from), all)
 			}
 		}
