@@ -10,7 +10,10 @@ const (
 	// A step of up to probeKeys takes about as long as any other command, so it measures the round trip.
 	probeKeys  = 32
 	probeEvery = 8 // steps
-	probesKept = 5
+
+	// The round trip is the lowest latency of many probes, or the load that a cleanup causes would enlarge its steps.
+	probesKept   = 50
+	probesRecent = 5
 
 	workMin      = 2 * time.Millisecond  // shorter steps would spend most of their CPU time on being replicated
 	firstKeyTime = 10 * time.Microsecond // assumed until a step has measured it
@@ -93,7 +96,8 @@ func (p *Pacer) measure(keys int, latency time.Duration) {
 	if len(p.probes) <= 2 {
 		factor = 2
 	}
-	typical := slices.Sorted(slices.Values(p.probes))[(len(p.probes)-1)/2]
+	recent := p.probes[max(len(p.probes)-probesRecent, 0):]
+	typical := slices.Sorted(slices.Values(recent))[(len(recent)-1)/2]
 	measured := float64(latency-typical) / float64(keys-probeKeys)
 	old := float64(cmp.Or(p.keyTime, firstKeyTime))
 	p.keyTime = max(time.Duration(min(max(measured, old/factor), old*factor)), workMin/KeysMax)

@@ -73,6 +73,22 @@ func TestStepsFollowTheRoundTrip(t *testing.T) {
 	}
 }
 
+// A cleanup fills the queues by itself, for example while the store flushes. Larger steps would then make that worse.
+func TestStepsIgnoreABurstOfLoad(t *testing.T) {
+	b := backlog{roundTrip: time.Millisecond, keyTime: 10 * time.Microsecond, left: 60_000}
+	b.drain(t, func() {
+		if b.commands == 100 {
+			b.roundTrip = 20 * time.Millisecond
+		}
+		if b.commands > 200 && b.commands < 300 && b.work > 2*workMin {
+			t.Fatalf("a step is too long: %+v", b)
+		}
+	})
+	if b.commands < 300 {
+		t.Fatalf("the cleanup ended before the test: %+v", b)
+	}
+}
+
 // A cleanup must end whenever the largest steps would end it, also if the count of records wraps around.
 func TestStepsOutrunWriters(t *testing.T) {
 	for _, arriving := range []int{100, 2000, KeysMax - 50} {
