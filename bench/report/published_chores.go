@@ -29,7 +29,8 @@ func readChores(dir fs.FS) (*choresRecord, error) {
 	if results == nil {
 		return nil, err
 	}
-	c := &choresRecord{commit: results[0].GetConfig("commit"), cpu: results[0].GetConfig("cpu"), rounds: len(results) / 2}
+	cpu := strings.TrimSpace(results[0].GetConfig("cpu"))
+	c := &choresRecord{commit: results[0].GetConfig("commit"), cpu: cpu, rounds: len(results) / 2}
 	cell := func(store, unit string) string {
 		var nanos []float64
 		for _, r := range results {
