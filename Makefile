@@ -87,7 +87,7 @@ newcomer: ## the README's two commands as the user nobody, from an archive of HE
 # Go's test cache knows a program that a test has started by its size and time, so an unchanged binary stays untouched.
 define gotest
 @export TEST_BINARY="$$PWD/$(TEST_BIN)/paxbench"; \
-echo 'compiling (about two minutes the first time)'; \
+echo 'compiling (up to two minutes the first time)'; \
 $(GO) build $(TOOLS) -p 4 -buildvcs=false -ldflags=-w -o $(TEST_BIN)/built/ ./cmd/paxbench ./internal/test/testlog; \
 cmp -s $(TEST_BIN)/built/paxbench "$$TEST_BINARY" || install $(TEST_BIN)/built/paxbench "$$TEST_BINARY"; \
 env -u GOGC $(GO) test -C $(MODULE) $(TOOLS) -json $(UNCACHED) -vet=off -timeout 20m $(1) $(filter-out -v,$(TESTFLAGS)) 2>&1 | \
