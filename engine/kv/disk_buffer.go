@@ -20,7 +20,7 @@ type bufferTable struct {
 	index   map[string]uint32 // positions in entries
 	entries bufferEntries
 
-	// Writes don't maintain order. Reading in key order first adds the entries from the position sorted on.
+	// put does not maintain the order. sort adds the entries from the position sorted on.
 	order  order
 	sorted int
 }

@@ -215,40 +215,30 @@ func TestBootstrapAgain(t *testing.T) {
 	}
 }
 
-// TestOlderCopy checks that a member restarted on an outdated copy of its directory enters recovery.
+// TestOlderCopy checks that a member restarted on an outdated copy of its directory enters recovery. A peer that has yet to
+// vote is a witness too, because the member may have chosen values with the third node meanwhile.
 func TestOlderCopy(t *testing.T) {
-	w := newTestNet(t)
-	a, b, c := w.three()
-	copied := c.own
-	c = w.start("c", 3, c.disk, nil) // the node restarts after the copy was taken
-	c.Voted()
-	w.meet(a, b, c)
-	old := w.start("old", 3, c.disk, nil)
-	old.own = copied
-	old.own.starts++ // account for the start on the copy
-	old.Voted()
-	w.call(old, a)
-	if len(old.recoveries) != 1 || !strings.Contains(old.recoveries[0], "older copy") {
-		t.Errorf("recoveries %q", old.recoveries)
-	}
-}
-
-// A peer that has yet to vote is a witness too. The node may have chosen values with the third member meanwhile.
-func TestOlderCopyBesideEmptyPeer(t *testing.T) {
-	w := newTestNet(t)
-	a, b, c := w.start("a", 1, nil, nil), w.start("b", 2, nil, nil), w.start("c", 3, nil, nil)
-	w.meet(a, b, c)
-	copied := c.own
-	c = w.start("c", 3, c.disk, nil)
-	c.Voted()
-	w.meet(a, b, c)
-	old := w.start("old", 3, c.disk, nil)
-	old.own = copied
-	old.own.starts++ // account for the start on the copy
-	old.Voted()
-	w.call(old, a)
-	if len(old.recoveries) != 1 || !strings.Contains(old.recoveries[0], "older copy") {
-		t.Errorf("recoveries %q", old.recoveries)
+	for name, start := range map[string]func(*testNet, ...*testNode){
+		"witness has voted": (*testNet).bootstrap,
+		"witness is empty":  (*testNet).meet,
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newTestNet(t)
+			a, b, c := w.start("a", 1, nil, nil), w.start("b", 2, nil, nil), w.start("c", 3, nil, nil)
+			start(w, a, b, c)
+			copied := c.own
+			c = w.start("c", 3, c.disk, nil) // the node restarts after the copy was taken
+			c.Voted()
+			w.meet(a, b, c)
+			old := w.start("old", 3, c.disk, nil)
+			old.own = copied
+			old.own.starts++ // account for the start on the copy
+			old.Voted()
+			w.call(old, a)
+			if len(old.recoveries) != 1 || !strings.Contains(old.recoveries[0], "older copy") {
+				t.Errorf("recoveries %q", old.recoveries)
+			}
+		})
 	}
 }
 
