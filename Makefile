@@ -313,7 +313,7 @@ $(WORK)/chores.txt: | $(WORK)/paxbench
 	  $(GO) test ./bench -run '^$$' -bench Chores//rtt=0s -benchtime 1x -count $(ROUNDS); } >$@.new
 	@mv $@.new $@
 
-results-systems: $(WORK)/systems.json ## record the comparison with etcd, NATS and ZooKeeper on this machine, about 32 minutes; needs root and 'make systems' (ROUNDS=5, SYSTEMFLAGS=more flags)
+results-systems: $(WORK)/systems.json ## record the comparison with etcd, NATS and ZooKeeper on this machine, about 35 minutes; needs root and 'make systems' (ROUNDS=5, SYSTEMFLAGS=more flags)
 	$(call publish,systems.json,$(WITHOUT_LOGS))
 
 results-conditions: $(CONDITIONS:%=$(WORK)/%) ## record that comparison in one region, in a cloud and across regions, about 29 minutes; needs 'make systems' (ROUNDS=5, SYSTEMFLAGS=more flags)

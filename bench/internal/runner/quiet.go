@@ -12,7 +12,7 @@ import (
 
 // This file keeps the previous run's clean-up out of a measurement. Removing files makes the disk discard their blocks,
 // and fsync waits behind that. Part of the work comes late, where no probe can see it coming: a journaling file system
-// discards at its next commit, and a virtual machine returns freed memory to its host two seconds later.
+// discards at its next commit, and two seconds later a virtual machine starts to return freed memory to its host.
 
 const (
 	// briefSyncs is how long to time fdatasync before a run. It is just long enough to detect a no-op fsync.
@@ -20,7 +20,7 @@ const (
 	slowSync   = 50 * time.Millisecond // an fdatasync that takes longer shows that the disk is still busy
 
 	largeRun   = 256 << 20       // bytes of data whose removal disturbs the next run
-	quietLimit = 3 * time.Second // how long such a removal has effects, and the limit of each wait in this file
+	quietLimit = 3 * time.Second // how long a run waits after such a removal, and the limit of each wait in this file
 )
 
 // quietSyncs calls probe until it has seen no slow fdatasync, or limit has passed. It returns the last result.
@@ -59,7 +59,7 @@ func noteRemoval(dir string, size int64) {
 	_ = os.WriteFile(stamp, nil, 0o644)
 }
 
-// untilQuiet returns how much longer the removal of a large run's data has effects.
+// untilQuiet returns how much longer to wait after the removal of a large run's data.
 func untilQuiet() time.Duration {
 	info, err := os.Stat(removalStamp())
 	if err != nil || info.ModTime().After(time.Now()) {

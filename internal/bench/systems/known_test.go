@@ -205,6 +205,9 @@ func TestKnownLoads(t *testing.T) {
 	if long.OpsPerSec != run.Throughput.OpsPerSec || long.WorstSecond > long.OpsPerSec {
 		t.Errorf("%+v, %+v", long, run.Throughput)
 	}
+	if r.Plan.Idle != r.Plan.Long {
+		t.Errorf("the record has %s of idle time before a long run of %s", r.Plan.Idle, r.Plan.Long)
+	}
 }
 
 // TestKnownOpenLoop checks that the open loop is paced by its rate. As a closed loop it would be many times faster.

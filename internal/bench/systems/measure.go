@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/internal/bench/rounds"
 )
@@ -213,6 +214,10 @@ func (m *measurement) longRuns(ctx context.Context) {
 		return
 	}
 	m.each(m.Systems, 1, func(system string, round int) {
+		m.lab.Log("leaving the machine idle for %s before the long run of %s", m.Idle, system)
+		if await.Sleep(m.stopping, m.Idle) != nil {
+			return
+		}
 		l := LongRun{Trial: Trial{System: system, Round: round, Safety: result.Unchecked}}
 		run, err := m.lab.Bench(ctx, m.longConfig(m.lab.Config, system))
 		if l.fail(err); err == nil {

@@ -258,6 +258,9 @@ func (r *Record) Method() []table.Line {
 			say("open loop", "writes arrive at random (Poisson) through %d clients, and are timed from when they were due", Callers)
 		}
 	}
+	if p.Idle > 0 {
+		say("long run", "each starts after %s of idle time, because removing the previous cluster can stall the disk", p.Idle)
+	}
 	if p.Overwrites > 0 {
 		lines = append(lines, r.FilledMethod()...)
 	}

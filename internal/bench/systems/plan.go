@@ -85,6 +85,8 @@ type Plan struct {
 	OpenRate float64 `json:"open_rate,omitempty"`
 
 	Long time.Duration `json:"long_ns,omitempty"` // the length of each system's long run; 0 skips that part
+	// Idle is how long the machines are left idle before each long run. Run sets it, and it is 0 in old records.
+	Idle time.Duration `json:"idle_ns,omitempty"`
 
 	// Overwrites is how many times the measured writes of the part filled amount to the whole store; 0 skips that part.
 	Overwrites int `json:"overwrites,omitempty"`
@@ -121,6 +123,11 @@ const (
 	recoveredFor = 2 * time.Second // how long all writes must succeed before the run ends early
 	windowMax    = 5 * time.Second // limits Plan.Window, which even a system that recovers at once has to wait out
 )
+
+// idleMax limits Plan.Idle. A Linux guest can take half a minute to return the previous cluster's memory to its host,
+// and its disk may stall at every step. Those stalls would become the next system's longest time without a write. They
+// are seconds apart, so a brief probe misses them.
+const idleMax = 40 * time.Second
 
 // powerLossKeys is the number of keys in a run with a power loss. With few keys, later writes would hide the lost ones.
 const powerLossKeys = 100_000
@@ -300,7 +307,9 @@ func (p *Plan) check(ctx context.Context, base bench.Config) error {
 
 // Run implements experiment.Plan. A run that fails is recorded, and the others continue.
 func (p *Plan) Run(ctx context.Context, l *experiment.Lab) (experiment.Record, error) {
-	p.RequestTimeout, p.Window = time.Second, min(p.Down, windowMax)
+	p.RequestTimeout = time.Second
+	p.Window = min(p.Down, windowMax)
+	p.Idle = min(p.Long, idleMax)
 	stopping, release := bench.UntilStopped(ctx, l.Config.Stop)
 	defer release()
 	if err := p.check(stopping, l.Config); stopping.Err() != nil {
