@@ -3,6 +3,7 @@ package report
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/paxbench/paxbench/bench/experiment"
@@ -85,9 +86,9 @@ func (g *grid) histogramsFile(column int, title string) string {
 		"<style>" + cellStyle + "svg text.title{font-size:15px}</style>" + b.String() + "</svg>\n"
 }
 
-// sweepCommand returns a code block with the sweep that runs one round of the grid. The rows' flags must differ only in
-// --nodes and --fault.
-func sweepCommand(rows []string) string {
+// sweepCommand returns a code block with the sweep that runs some rounds of the grid. The rows' flags must differ only
+// in --nodes and --fault.
+func sweepCommand(rows []string, rounds int) string {
 	varied := map[string][]string{}
 	var shared []string
 	for _, row := range rows {
@@ -103,6 +104,9 @@ func sweepCommand(rows []string) string {
 			shared = slices.Delete(shared, i, i+2)
 		}
 	}
+	if rounds > 1 {
+		shared = append(shared, "--rounds", strconv.Itoa(rounds))
+	}
 	return fmt.Sprintf("```sh\npaxbench sweep %s -o grid --vary nodes=%s \\\n  --vary fault=%s\n```\n\n",
 		strings.Join(shared, " "), strings.Join(varied["--nodes"], ","), strings.Join(varied["--fault"], ","))
 }
@@ -117,11 +121,11 @@ func (p *Published) writeGrid(b *strings.Builder, where string, plots map[string
 	if picture := gridPicture(e.Record, where, plots); picture != "" {
 		b.WriteString(picture + "\n" + gridWords + "\n\n")
 	}
-	b.WriteString(sweepCommand(e.Record.Flags))
+	b.WriteString(sweepCommand(e.Record.Flags, e.Record.Summaries[0].Rounds))
 	gridFigures.write(b, p, where, plots)
 }
 
-// gridBlock returns the README's grid with its command.
+// gridBlock returns the README's grid, with the command for one round.
 func (p *Published) gridBlock() string {
 	e, _ := p.rowsOf(gridTable)
 	if e == nil {
@@ -130,7 +134,7 @@ func (p *Published) gridBlock() string {
 	picture := gridPicture(e.Record, "results", map[string]string{})
 	return fmt.Sprintf("\n%s%s\n[BENCHMARKS.md](BENCHMARKS.md#%s) explains the histograms, and has the intervals, the "+
 		"machine and the commit.\n\n",
-		sweepCommand(e.Record.Flags), picture, anchorOf(gridTitle))
+		sweepCommand(e.Record.Flags, 1), picture, anchorOf(gridTitle))
 }
 
 // anchorOf returns the fragment that links to a Markdown heading.
