@@ -115,8 +115,9 @@ func TestLearningClauses(t *testing.T) {
 	vary(t, "learns an open UUID", learns(false), noUUID, nil,
 		changes{"has one": func(x *situation) { x.own.uuid = ownUUID }})
 	vary(t, "takes the recovered UUID",
-		on(func(b *Registry) bool { return b.Refounded(otherUUID) == nil && b.own.uuid == otherUUID }), asIs, nil,
-		changes{"joining": isJoining})
+		on(func(b *Registry) bool { return b.Refounded(otherUUID) == nil && b.own.uuid == otherUUID }), asIs,
+		changes{"confirmed by its snapshot": all(confirmed, neverMet)},
+		changes{"joining": isJoining, "confirmed among peers": confirmed})
 	for _, is := range []bool{false, true} {
 		vary(t, "needs no write", on(func(b *Registry) bool { return b.Learned(ownUUID, is) == nil }),
 			func(x *situation) { cannotSave(x); x.own.confirmed = is }, nil, nil)

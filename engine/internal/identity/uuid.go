@@ -91,12 +91,16 @@ func (b *Registry) Learned(uuid uint64, confirmed bool) error {
 }
 
 // Refounded is called before the node meets a peer, with the UUID of the last recovery as a new cluster that its log
-// records. The identity file may lack that UUID if it was lost, or if ba983e5 wrote the directory. A joining node
-// prefers its identity file, because it may not have fetched the last recovery yet.
+// records. The identity file may lack that UUID if it was lost, or if ba983e5 wrote the directory.
+//
+// A node that fetches its log from peers may not have reached the last recovery yet, so it prefers its identity file.
+// That applies to a joining node, and to any node that has had peers, because it may have lost its log since.
 func (b *Registry) Refounded(uuid uint64) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.c.Joining && !b.older {
+	joined := b.c.Joining && !b.older
+	hadPeers := b.own.confirmed && len(b.own.met) > 0
+	if joined || hadPeers {
 		return nil
 	}
 	b.learned = record{uuid: uuid, confirmed: true}

@@ -93,3 +93,19 @@ func TestRefoundedWithoutIdentity(t *testing.T) {
 		w.replay(p, edit)
 	}
 }
+
+// TestRefoundedWithPartOfTheLog covers the first node of a cluster that was recovered twice. It has lost its log, and
+// restarts when it has fetched only the first recovery. With that UUID, its peers would refuse it for good.
+func TestRefoundedWithPartOfTheLog(t *testing.T) {
+	w := newTestNet(t)
+	a, b, _ := w.three()
+	current := a.Own().Founding
+	a = w.start("restarted", a.id, a.disk, nil)
+	if err := a.Refounded(secondUUID); err != nil {
+		t.Fatal(err)
+	}
+	if got := a.Own().Founding; got != current {
+		t.Errorf("the UUID is %x, want %x", got, current)
+	}
+	w.together(a, b, true)
+}
