@@ -60,9 +60,19 @@ func (r *Reader) release() {
 	for r.awaitQueries(); len(r.running) > 0; {
 		r.deliver(r.running[0]) // which also fails the queued queries
 	}
+	r.failWaiting(wire.StatusClosed)
+}
+
+// StopWaiting fails the queries that still wait for a slot when the slots queued so far have been applied.
+func (r *Reader) StopWaiting(status wire.Status) {
+	r.a.put(item{kind: itemCall, call: func() { r.failWaiting(status) }})
+}
+
+func (r *Reader) failWaiting(status wire.Status) {
 	for _, b := range r.waiting {
-		b.Fail(r.a.requests, wire.StatusClosed)
+		b.Fail(r.a.requests, status)
 	}
+	r.waiting = nil
 }
 
 // answerWaiting answers the waiting queries whose slot has now been applied.

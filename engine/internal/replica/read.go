@@ -19,6 +19,7 @@ type reads struct {
 	arrived []*request.Query              // in the current iteration
 	pending map[uint64]*request.ReadBatch // by token; bounded by Limits.ClientBytes
 	token   uint64                        // of the last request
+	ended   bool                          // the replica was removed, and has failed its confirmed reads
 }
 
 // add takes a query, or fails it and returns false if it has expired.
@@ -109,6 +110,16 @@ func (l *Loop) admitQuery(q *request.Query) {
 	if l.reads.add(q, l.now) {
 		l.streak.arrived += max(q.Count, 1)
 	}
+}
+
+// endReadsIfRemoved fails the confirmed reads of a removed replica, which may never get the slots that they wait for. Once
+// is enough, because its core confirms no further reads.
+func (l *Loop) endReadsIfRemoved() {
+	if l.reads.ended || l.core.Last() == wire.SlotMax {
+		return
+	}
+	l.reads.ended = true
+	l.applier.Reader.StopWaiting(l.notLeading())
 }
 
 // readIndex asks the core for a read index.
