@@ -119,7 +119,7 @@ func (r *replica) remedy() remedy.Remedy {
 	c := st.Case(r.situation(own.HealQuorum))
 	c.FixedMembers = p.w.k.fixesMembers()
 	c.NeedsPeers = hidden.In(p.d).NeedsPeers()
-	c.PartlyAdded = p.groupsAsVoter() > 0 && p.groupsAsVoter() < len(p.w.oracles)
+	c.PartlyAdded = p.votesInSomeGroupsOnly()
 	return remedy.For(c)
 }
 
@@ -152,6 +152,11 @@ func (p *proc) groupsAsVoter() (n int) {
 		}
 	}
 	return n
+}
+
+func (p *proc) votesInSomeGroupsOnly() bool {
+	n := p.groupsAsVoter()
+	return n > 0 && n < len(p.w.oracles)
 }
 
 // awaitsVoter reports whether the replica knows of the given voter's addition, and that change is not in force yet.

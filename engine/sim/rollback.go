@@ -210,7 +210,8 @@ func (n *nemesis) startWithoutVolumes(p *proc) {
 		hit := []*proc{p}
 		// An unfinished write matters most if the node recovers without its volume, which takes intact peers and time.
 		torn := p.hasUnfinishedWrite(p.disk.mem) && !w.chance(8)
-		if !torn && !w.chance(3) && w.allIntact() {
+		several := !torn && !w.chance(3)
+		if several && w.allIntact() && w.groupsHaveSameVoters() {
 			for _, q := range w.procs {
 				if q != p && !w.chance(3) && q.mayStartEmpty() && w.keepsInitialMember(append(hit, q)) {
 					hit = append(hit, q)
@@ -240,6 +241,12 @@ func (w *world) keepsInitialMember(empty []*proc) bool {
 func (w *world) allIntact() bool {
 	unsettled := func(o *oracle) bool { return len(o.openRequests()) > 0 || len(o.needed()) > 1 }
 	return !w.needsAllLinks() && !slices.ContainsFunc(w.oracles, unsettled)
+}
+
+// groupsHaveSameVoters reports whether all groups have the same voters. Otherwise empty nodes may recover in one group,
+// which outdates their volumes, although they are too many to recover in another.
+func (w *world) groupsHaveSameVoters() bool {
+	return !slices.ContainsFunc(w.procs, (*proc).votesInSomeGroupsOnly)
 }
 
 // mayStartEmpty reports whether p is a voter that the manual promises a recovery from an empty directory.
