@@ -95,10 +95,11 @@ func (x *env) record(rec wire.Record) wire.LSN {
 
 // send queues a message to one peer. gate is the LSN that must be durable before the message is sent, or 0.
 func (x *env) send(to wire.NodeID, m *wire.Message, gate wire.LSN) {
-	if x.c.Join && x.disk.mayBeEmpty() && gate == 0 {
+	emptyJoiner := x.c.Join && x.disk.mayBeEmpty()
+	if emptyJoiner && gate == 0 && !answersStartupCheck(m) {
 		// This message may lead the leader to make this joining node a member. If the node then crashed with its log
 		// still empty, it would be treated as having lost its data. So hold the message until the first records are
-		// durable.
+		// durable. A startup check asks only nodes that are voters already, and must not wait for their disks.
 		if x.disk.stalled { // every reply to a heartbeat would pile up behind the disk
 			return
 		}

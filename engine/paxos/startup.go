@@ -157,10 +157,18 @@ func (l *leader) owesOwnVote(i int) bool {
 	return !known && l.voted != 0 && l.asks(i)
 }
 
-// isStartupCheck reports whether m is the request of a startup check. Polls and wake-ups have the same kind.
+// isStartupCheck reports whether m is the request of a startup check.
 func isStartupCheck(m *wire.Message) bool {
-	return m.Kind == wire.KindBack && m.Round != 0 && m.Round&roundPoll == 0
+	return m.Kind == wire.KindBack && isStartupRound(m.Round)
 }
+
+// answersStartupCheck reports whether m is the reply to such a request.
+func answersStartupCheck(m *wire.Message) bool {
+	return m.Kind == wire.KindSeen && isStartupRound(m.Round)
+}
+
+// isStartupRound tells a startup check from polls and wake-ups, whose messages have the same kinds.
+func isStartupRound(round uint64) bool { return round != 0 && round&roundPoll == 0 }
 
 // sendSeen answers a restarted peer that is checking whether its data was rolled back. The reply holds the highest
 // promised ballot and voted slot that we have received from the peer. We reply even while recovering, because this
