@@ -42,7 +42,7 @@ RATES       := rate:16:300,rate:16:1000,rate:16:3000,rate:16:10000,rate:16:30000
 # The packages with goroutines or shared buffers; the race detector costs them the most and finds the most there.
 CORE := ./wire/... ./batching/... ./engine/...
 
-.PHONY: help build cross portable arm64 newcomer test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses survivors recovery-mutants planted upgrade-test compose-test vm-test explore model bench run check results results-own results-grid results-gains results-wire results-peers results-chores results-cloud results-systems results-conditions results-filled report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test tags clean
+.PHONY: help build cross portable arm64 newcomer test quick long stress pages compat race invariants lint actionlint compare compare-demo fuzz sim search monkey mutants clauses survivors recovery-mutants planted upgrade-test compose-test vm-test explore model bench run check results results-own results-grid results-gains results-wire results-chores results-cloud results-systems results-conditions results-filled report groups peers peers-vet peers-test peers-quick peers-scale peers-failover curve systems systems-vet systems-test tags clean
 
 # Each group of 'make help' has a title and a pattern for its targets. A target belongs to the first group that matches.
 HELP := Everyday=help|build|run|quick|test|lint|check|clean
@@ -283,7 +283,7 @@ PUBLISHED_PEERS := --cells do:16:1,do:16:256,block:16:16384,read:16:1,read:16:25
   --engines paxbench,etcd-raft,etcd-raft-3.7,hashicorp-raft,dragonboat,dragonboat-pebble
 
 # -j1 keeps the measurements from disturbing each other.
-results: ## record everything that is published, about 140 minutes; needs root and 'make systems'; see results/README.md
+results: ## record everything that is published, about 150 minutes; needs root and 'make systems'; see results/README.md
 	$(MAKE) -j1 $(WORK)/paxbench $(WORK)/peers.json $(WORK)/systems.json $(CONDITIONS:%=$(WORK)/%) $(WORK)/systems-filled.json \
 	  results-wire results-chores peers results-systems results-conditions results-filled results-own PEERFLAGS='$(PUBLISHED_PEERS) $(PEERFLAGS)'
 
@@ -299,9 +299,6 @@ results-grid: $(WORK)/paxbench ## record only the cluster sizes against the faul
 
 results-gains: $(WORK)/paxbench .results/nogroupcommit ## record only the gains of batching, pipelining and group commit, about 4 minutes
 	$(call record,gains)
-
-results-peers: ## record the published cells of 'make peers', about 4 minutes
-	$(MAKE) peers PEERFLAGS='$(PUBLISHED_PEERS) $(PEERFLAGS)'
 
 results-wire: $(WORK)/paxbench ## record the allocations of the wire format, in seconds
 	{ echo "commit: $$(git rev-parse --short=12 HEAD)"; $(GO) test -run '^$$' -bench Wire -benchtime 100ms ./wire; } \

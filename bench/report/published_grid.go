@@ -86,8 +86,8 @@ func (g *grid) histogramsFile(column int, title string) string {
 		"<style>" + cellStyle + "svg text.title{font-size:15px}</style>" + b.String() + "</svg>\n"
 }
 
-// sweepCommand returns a code block with the sweep that runs some rounds of the grid. The rows' flags must differ only
-// in --nodes and --fault.
+// sweepCommand returns a code block with the sweep that runs the grid for the given number of rounds. The rows' flags
+// must differ only in --nodes and --fault.
 func sweepCommand(rows []string, rounds int) string {
 	varied := map[string][]string{}
 	var shared []string

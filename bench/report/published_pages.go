@@ -366,7 +366,7 @@ func (p *Published) writePeers(b *strings.Builder, where string) {
 		"process, with the same fsync policy. `Do` and `Read` are blocking calls, and `Read` is a checked query.\n\n"+
 		"The baseline is the best other engine. If its reads are weaker, a second row has the next best.\n\n", engines)
 	fmt.Fprintf(b, "%s There were %d rounds (%s confidence), and a sample lasts %s. Disturbed rounds are not marked.\n\n%s\n",
-		p.recordedBy("make results-peers", where, r.File, r.Env), r.Config.Rounds,
+		p.recordedBy("make results", where, r.File, r.Env), r.Config.Rounds,
 		experiment.FormatConfidence(pairsConfidence(r.Config.Rounds)), r.Config.Length, t.Markdown())
 	b.WriteString(r.ReadsNote() + peersCaveats)
 	if f := p.peers.Failover; f != nil {
