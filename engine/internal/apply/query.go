@@ -63,7 +63,7 @@ func (r *Reader) release() {
 	r.failWaiting(wire.StatusClosed)
 }
 
-// StopWaiting fails the queries that still wait for a slot when the slots queued so far have been applied.
+// StopWaiting makes the applier finish the queued slots, and then fail the queries that still wait.
 func (r *Reader) StopWaiting(status wire.Status) {
 	r.a.put(item{kind: itemCall, call: func() { r.failWaiting(status) }})
 }
