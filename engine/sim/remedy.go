@@ -109,7 +109,7 @@ func (r *replica) remedy() remedy.Remedy {
 		}
 		peer := q.reps[r.o.g-1].d.Status()
 		damaged := peer.Suspect != "" && !peer.TornTail
-		unconfirmed := allAnswer && hidden.In(q.d).AwaitsWitnesses()
+		unconfirmed := allAnswer && (hidden.In(q.d).AwaitsWitnesses() || q.d.Asks())
 		if damaged || unconfirmed {
 			st.DamagedPeers++
 		} else if r.awaitsVoter(q.id) {

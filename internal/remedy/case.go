@@ -104,7 +104,7 @@ type Status struct {
 	HealQuorum int
 
 	Verdict      string // the name of its doubt.Verdict; builds up to v0.6.0 report none
-	DamagedPeers int    // other voters that report Suspect without TornTail, or copies that all running members cannot confirm
+	DamagedPeers int    // other voters that report Suspect without TornTail, or that still wait although all members run
 	PendingPeers int    // intact voters whose addition is not in force yet, so that their answers do not count
 }
 

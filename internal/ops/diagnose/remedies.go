@@ -77,7 +77,7 @@ func (s *Status) recoveryRemedy(m *Member) string {
 		case peer.Node == m.Node:
 		case p.Suspect && !p.TornTail:
 			st.DamagedPeers++
-		case p.Suspect && peer.waits() && s.allAnswer(): // such as a copy, which waits for this node in turn
+		case peer.waits() && s.allAnswer(): // a copy or an empty directory may wait for this node in turn
 			waiting = append(waiting, peer.Node)
 			st.DamagedPeers++
 		case m.awaitsVoter(peer.Node):

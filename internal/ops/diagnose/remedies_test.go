@@ -43,6 +43,9 @@ func TestOnlyStepsThatCanWork(t *testing.T) {
 			s.Members[1].Status.TornTail = true
 			s.Members[1].report.Waits = "2 other members must confirm it"
 		}, true},
+		{"--accept-torn-tail", 1, func(s *Status) {
+			s.Members[1].report.Waits = "this node's data directory is empty, but the cluster has data"
+		}, true},
 		{"first follow the advice for node 2", 1, func(s *Status) {
 			s.Members[1].Status.Suspect = "its last write is unfinished"
 			s.Members[1].Status.TornTail = true
