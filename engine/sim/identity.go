@@ -45,7 +45,7 @@ func (n *network) handshakeTime(from, to wire.NodeID) time.Duration {
 // one, which never reports a connection.
 func (t *port) DialState(id wire.NodeID) dial.State {
 	p, q := t.p, t.p.w.proc(id)
-	if q == nil || !p.reachesBothWays(q) || !t.dials(id, q.addr) {
+	if q == nil || !p.reachesBothWays(q) || !t.reaches(id) {
 		switch {
 		case !p.w.k.silentOutages:
 			return dial.Refused
