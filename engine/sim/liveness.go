@@ -101,17 +101,25 @@ func (w *world) endFaults() {
 	w.checkCaughtUp() // a node restarts if the version has risen beyond its build meanwhile
 }
 
-// awaitConnections runs for the time that L1 adds after a start: for the handshakes, and for a voter that stays silent.
+// awaitConnections runs for the time that L1 adds after a start.
 func (w *world) awaitConnections() {
+	w.clientsActive = false
+	w.runUntil(max(w.now, w.connectedBy()), nil)
+}
+
+// connectedBy returns when the node that started last stops waiting for its handshakes, and for a voter that stays silent.
+func (w *world) connectedBy() int64 {
 	wait := 8 * w.k.RoundTrip
 	absent := w.linksGone || slices.ContainsFunc(w.procs, func(p *proc) bool { return p.lost })
 	// A node on an empty directory may exchange no frames until its peers have a leader.
 	empty := slices.ContainsFunc(w.procs, func(p *proc) bool { return p.d != nil && p.lossState.unaware })
-	if empty || w.k.silentOutages && absent {
+	// A node that is left on an outdated build fails the handshake, although its port accepts connections.
+	outdated := slices.ContainsFunc(w.procs, func(p *proc) bool { return p.d != nil && p.lost && p.outdated() })
+	silent := w.k.silentOutages && absent
+	if empty || outdated || silent {
 		wait = 3 * time.Second * 100 / 95 // by the slowest clock
 	}
-	w.clientsActive = false
-	w.runUntil(max(w.now, w.lastStart+int64(wait)), nil)
+	return w.lastStart + int64(wait)
 }
 
 // linksOutrunClients reports whether a link carries more than the clients write. Only then can a node catch up under load.
@@ -217,7 +225,8 @@ func (w *world) checkProgress(property string, timeouts int) {
 			applied = append(applied, o.appliedSum(o.workingVoter))
 		}
 		tornTails := w.counts["unfinished writes discarded"]
-		if w.runUntil(w.now+int64(limit), func() bool { return !slices.ContainsFunc(w.oracles, stuck) }) {
+		deadline := max(w.now, w.connectedBy()) + int64(limit) // a node may have restarted since the faults ended
+		if w.runUntil(deadline, func() bool { return !slices.ContainsFunc(w.oracles, stuck) }) {
 			return
 		}
 		if w.counts["unfinished writes discarded"] > tornTails && restarts < len(w.procs) {
