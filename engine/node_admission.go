@@ -117,6 +117,7 @@ type admissionGroup struct {
 }
 
 func (a admissionGroup) Removed() bool         { return a.Status().Removed }
+func (a admissionGroup) LastSlot() wire.Slot   { return a.Status().Last }
 func (a admissionGroup) Applied() wire.Slot    { return a.g.applier.Applied() }
 func (a admissionGroup) Version() int          { return a.g.applier.Version() }
 func (a admissionGroup) Hasher() bool          { return a.g.applier.Hasher() }

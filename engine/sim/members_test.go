@@ -145,3 +145,27 @@ func TestInvitationByNodeThatLeftAnotherGroup(t *testing.T) {
 	w.addProc(4).start(true)
 	change(p, 0, paxos.Change{Add: wire.Member{Node: 4, Addr: initialAddr(4)}})
 }
+
+// TestMoveDuringChange moves one of two voters to a copy of its directory, after it has voted for a membership change and
+// before it learns the outcome. If it took the copy for an outdated one, it would have too few peers to recover.
+func TestMoveDuringChange(t *testing.T) {
+	w := calmWorldWith(t, func(k *Knobs) { k.Groups = 1 })
+	o := w.oracles[0]
+	leader := w.leaderOf(o)
+	moved, third := w.procs[leader.id%3], w.procs[(leader.id+1)%3]
+	w.request(leader, o, paxos.Change{Remove: third.id})
+	w.runUntil(w.now+int64(5*time.Second), nil)
+	before := o.newest().Slot
+	w.request(leader, o, paxos.Change{Remove: leader.id})
+	learned := func(p *proc) bool { return p.reps[0].d.Status().Members > before }
+	if !w.runUntil(w.now+int64(time.Second), func() bool { return learned(leader) }) || learned(moved) {
+		t.Fatal("the leader is not the only node that knows of the change")
+	}
+	moved.crash(false)
+	moved.disk.isCopy = true
+	moved.disk.moved = true
+	moved.start(false)
+	if !w.runUntil(w.now+int64(10*time.Second), moved.leads) {
+		t.Errorf("the remaining voter does not lead: %+v", moved.reps[0].d.Status())
+	}
+}

@@ -57,7 +57,8 @@ type Group interface {
 	Leader() wire.NodeID
 	Removed() bool // the replica knows that this node has been removed
 	Applied() wire.Slot
-	Version() int // the state machine version that is in force
+	LastSlot() wire.Slot // the end of the log
+	Version() int        // the state machine version that is in force
 
 	// These methods are documented at apply.Applier.
 	NextStamp() apply.Stamp

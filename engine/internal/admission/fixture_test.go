@@ -69,6 +69,7 @@ type fakeGroup struct {
 
 func (g *fakeGroup) Members() *replica.Members { return &g.members }
 func (g *fakeGroup) Leader() wire.NodeID       { return g.leader }
+func (g *fakeGroup) LastSlot() wire.Slot       { return 0 }
 func (g *fakeGroup) Removed() bool             { return g.removed }
 func (g *fakeGroup) Applied() wire.Slot        { return g.applied }
 func (g *fakeGroup) Version() int              { return g.version }

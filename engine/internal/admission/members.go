@@ -15,7 +15,7 @@ import (
 // View implements identity.Cluster. Like the rest of this file, it reads only what the loops have published.
 func (a *Controller) View() identity.View {
 	g := a.groups[0]
-	v := identity.View{Members: *g.Members().Newest(), Leader: g.Leader(), Witnesses: 1}
+	v := identity.View{Members: *g.Members().Newest(), Leader: g.Leader(), Last: g.LastSlot(), Witnesses: 1}
 	if others := len(v.Members.Members); others > 0 {
 		if v.Members.Has(a.c.Node) {
 			others--

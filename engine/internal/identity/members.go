@@ -56,6 +56,7 @@ type Cluster interface {
 type View struct {
 	Members wire.Membership // the newest configuration; empty if a joining node does not know it yet
 	Leader  wire.NodeID     // 0 if no leader is known
+	Last    wire.Slot       // the last slot in the log, which need not be chosen
 	// the voters are still the initial members, and there are enough of them to help one recover
 	Unchanged bool
 	// Witnesses is how many other voters this node must hear from to be sure of reaching a member of every quorum that

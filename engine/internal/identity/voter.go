@@ -38,13 +38,16 @@ func (d *decision) checkNamedVoter(peer wire.NodeID, s transport.Standing) error
 		return nil
 	}
 	serving := s.Flags&flagServing != 0
+	// A directory that was moved during the change may have voted for it without learning the outcome. That can hold for
+	// so many nodes that they could not recover.
+	predatesChange := wire.Slot(slot) > max(d.v.Members.Slot, d.v.Last)
 	switch {
 	case d.recovering:
 	case d.v.Alone(d.node): // it may have chosen values on its own, so checkClaim stops it
 		return nil
 	case (d.unverified() || d.uninvited()) && (serving || d.v.knows):
 		err = d.startRecovery(fmt.Sprintf("its data directory is empty, and node %d knows it as a voting member", peer))
-	case d.copied && serving && s.Founding == d.own.uuid && wire.Slot(slot) > d.v.Members.Slot:
+	case d.copied && serving && s.Founding == d.own.uuid && predatesChange:
 		err = d.startRecovery("its data directory is a copy from before a membership change")
 	default:
 		return nil

@@ -57,6 +57,7 @@ func TestNamedVoterRecovers(t *testing.T) {
 		"no copy":         func(x *situation) { x.copied = false },
 		"no leader":       peerIsNot(flagServing),
 		"another UUID":    peerHas(otherUUID),
+		"voted for it":    func(x *situation) { x.v.Last = 7 },
 		"the same change": func(x *situation) { x.v.Members.Slot = 7 },
 		"recovering":      isRecovering,
 	})
