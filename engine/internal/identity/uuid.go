@@ -14,6 +14,10 @@ func (d *decision) agree(peer wire.NodeID, s transport.Standing) {
 	if !d.foreign(s) || d.own.confirmed || d.own.met[peer].directory != s.Directory {
 		return
 	}
+	// A native cluster adds no member before it has a UUID, so a joined peer with another one got it from another cluster.
+	if d.own.native && s.Flags&transport.Joining != 0 {
+		return
+	}
 	if s.Flags&transport.Closed != 0 || s.Founding > d.own.uuid {
 		d.put(func(r *record) { r.uuid = s.Founding }) // on error, the next handshake retries
 	}

@@ -109,3 +109,17 @@ func TestRefoundedWithPartOfTheLog(t *testing.T) {
 	}
 	w.together(a, b, true)
 }
+
+// TestJoinedPeerLendsNoUUID lets a peer that this node has met return with another, confirmed UUID. A new node may have
+// taken that from another cluster, and would spread it to the members that have yet to confirm their own.
+func TestJoinedPeerLendsNoUUID(t *testing.T) {
+	adopts := func(x *situation) bool { return x.decide().own.uuid == otherUUID }
+	isNative := func(x *situation) { x.own.native = true }
+	vary(t, "adopts", adopts, all(peerHas(otherUUID), peerIs(closed)), changes{
+		"an initial member":           isNative,
+		"joined under an older build": peerIs(transport.Joining),
+	}, changes{
+		"joined":    all(isNative, peerIs(transport.Joining)),
+		"never met": neverMet,
+	})
+}
