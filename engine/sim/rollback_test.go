@@ -177,3 +177,28 @@ func TestProofDuringRecoveryIsSaved(t *testing.T) {
 		t.Error("AcceptTornTail has ended the recovery")
 	}
 }
+
+// TestRollbackToInvitation returns a voter to its directory from between its invitation and its first promise. The members
+// refuse an empty voter, so it would never come back if it took the invitation for proof that it is new.
+func TestRollbackToInvitation(t *testing.T) {
+	w := calmWorldWith(t, withChanges)
+	o := w.oracles[0]
+	p := w.addProc(4)
+	p.start(true)
+	w.request(w.leaderOf(o), o, paxos.Change{Add: wire.Member{Node: p.id, Addr: p.addr}})
+	invited := func() bool { return p.savedIdentity().Count > 1 } // an invitation raises the count
+	if !w.runUntil(w.now+int64(5*time.Second), invited) || p.reps[0].d.Status().Promised != 0 {
+		t.Fatal("the node is not between its invitation and its first promise")
+	}
+	dir := p.snapshotVolume()
+	w.runUntil(w.now+int64(5*time.Second), nil)
+	if !o.newest().Has(p.id) {
+		t.Fatal("the node was not added")
+	}
+	p.crash(false)
+	p.returnTo(dir)
+	votes := func() bool { return p.lossState.recovered != 0 }
+	if !w.runUntil(w.now+int64(10*time.Second), votes) {
+		t.Errorf("the node has not recovered: %+v", p.reps[0].d.Status())
+	}
+}

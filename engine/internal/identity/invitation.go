@@ -27,10 +27,14 @@ func invitation(directory, uuid uint64, other transport.Standing) uint64 {
 	return directory ^ uuid
 }
 
-// uninvited reports whether this node is waiting for an invitation.
-func (st *state) uninvited() bool {
-	return st.joining && st.empty && !st.recovering && !st.own.cleared && !plant.Is(plant.UninvitedVotes)
+// emptyJoiner reports whether this node joins and believes that it has never voted. A node is added only after its first
+// promise, so if a member knows it as a voter, it has lost its data. That holds even if the directory was once invited.
+func (st *state) emptyJoiner() bool {
+	return st.joining && st.empty && !st.recovering && !plant.Is(plant.UninvitedVotes)
 }
+
+// uninvited reports whether this node is waiting for an invitation.
+func (st *state) uninvited() bool { return st.emptyJoiner() && !st.own.cleared }
 
 // stranger reports whether this node is waiting for an invitation, and has not been configured with the peer. It takes
 // neither its UUID nor its settings from such a peer, which may be left over from an old cluster that had this address.
@@ -73,7 +77,9 @@ func (b *Registry) Invited(peer wire.NodeID, number uint64, slot wire.Slot) bool
 	defer b.mu.Unlock()
 	s := b.heard[peer]
 	invites := s.Flags&flagInvites != 0
-	if invites && number != invitation(b.own.directory, s.Founding, s) || !invites && b.joinsNative() {
+	// The sender may have been admitted before this node took its UUID from another cluster's node.
+	fits := number == invitation(b.own.directory, s.Founding, s) && !b.foreign(s)
+	if invites && !fits || !invites && b.joinsNative() {
 		if number != 0 {
 			b.again[peer] = true // s may be outdated, or another process's
 		}
@@ -104,13 +110,13 @@ func (st *state) joinsNative() bool {
 }
 
 // checkInvitation handles invitations during a handshake. If the peer is waiting for an invitation, it asks the node to
-// send one. If this node is waiting for one but the peer knows it as a voter, this node has lost its data. It then
-// starts recovery.
+// send one. If this node has yet to vote but the peer knows it as a voter, this node has lost its data. It then starts
+// recovery.
 func (d *decision) checkInvitation(peer wire.NodeID, s transport.Standing) error {
 	if s.Flags&flagUninvited != 0 && d.v.running {
 		d.actions = append(d.actions, actInvite)
 	}
-	if d.uninvited() && s.Flags&transport.Forgotten != 0 {
+	if d.emptyJoiner() && s.Flags&transport.Forgotten != 0 {
 		return d.startRecovery(fmt.Sprintf("its data directory is empty, and node %d knows it as a voting member", peer))
 	}
 	return nil

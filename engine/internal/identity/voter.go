@@ -45,7 +45,7 @@ func (d *decision) checkNamedVoter(peer wire.NodeID, s transport.Standing) error
 	case d.recovering:
 	case d.v.Alone(d.node): // it may have chosen values on its own, so checkClaim stops it
 		return nil
-	case (d.unverified() || d.uninvited()) && (serving || d.v.knows):
+	case (d.unverified() || d.emptyJoiner()) && (serving || d.v.knows):
 		err = d.startRecovery(fmt.Sprintf("its data directory is empty, and node %d knows it as a voting member", peer))
 	case d.copied && serving && s.Founding == d.own.uuid && predatesChange:
 		err = d.startRecovery("its data directory is a copy from before a membership change")

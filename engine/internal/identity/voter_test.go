@@ -46,6 +46,7 @@ func TestNamedVoterRecovers(t *testing.T) {
 	wiped := (*situation).wipe
 	vary(t, "empty", starts, all(named, wiped), changes{
 		"joining":                       isJoining,
+		"invited":                       all(isJoining, isCleared),
 		"an unknown peer with a leader": fromNonMember,
 		"a known peer without one":      peerIsNot(flagServing),
 	}, changes{
