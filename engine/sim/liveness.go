@@ -110,7 +110,7 @@ func (w *world) awaitConnections() {
 // connectedBy returns when the node that started last stops waiting for its handshakes, and for a voter that stays silent.
 func (w *world) connectedBy() int64 {
 	wait := 8 * w.k.RoundTrip
-	absent := w.linksGone || slices.ContainsFunc(w.procs, func(p *proc) bool { return p.lost })
+	absent := w.linksGone || slices.ContainsFunc(w.procs, func(p *proc) bool { return p.lost || p.d == nil })
 	// A node on an empty directory may exchange no frames until its peers have a leader.
 	empty := slices.ContainsFunc(w.procs, func(p *proc) bool { return p.d != nil && p.lossState.unaware })
 	// A node that is left on an outdated build fails the handshake, although its port accepts connections.
@@ -220,9 +220,9 @@ func (w *world) checkProgress(property string, timeouts int) {
 	}
 	restarts := 0 // limited, so that a crash loop fails the check
 	for {
-		var applied []wire.Slot
+		var applied []map[wire.NodeID]wire.Slot
 		for _, o := range w.oracles {
-			applied = append(applied, o.appliedSum(o.workingVoter))
+			applied = append(applied, o.appliedBy(o.workingVoter))
 		}
 		tornTails := w.counts["unfinished writes discarded"]
 		deadline := max(w.now, w.connectedBy()) + int64(limit) // a node may have restarted since the faults ended
@@ -237,7 +237,7 @@ func (w *world) checkProgress(property string, timeouts int) {
 			// The quorum may need a node that replays its log, with a read of the disk for each slot.
 			// It may also need a snapshot, whose sender retries far more slowly than elections take.
 			sending := o.sendsSnapshot() && w.now-begun < int64(10*engine.TransferRetry)
-			if stuck(o) && o.appliedSum(o.workingVoter) <= applied[i] && !sending {
+			if stuck(o) && !o.voterAppliedSince(applied[i]) && !sending {
 				w.fail(property, 0, o.prefix, "group %d: nothing was chosen for %v after the faults had stopped: %s", o.g,
 					time.Duration(w.now-begun), w.roles())
 			}
@@ -257,14 +257,26 @@ func (o *oracle) workingVoter(p *proc) bool {
 	return o.w.working(p) && slices.ContainsFunc(o.needed(), func(m wire.Membership) bool { return m.Has(p.id) })
 }
 
-// appliedSum returns the number of slots that the selected nodes have applied. They must be running.
-func (o *oracle) appliedSum(selected func(*proc) bool) (sum wire.Slot) {
+// appliedBy returns the last slot that each of the selected nodes has applied. They must be running.
+func (o *oracle) appliedBy(selected func(*proc) bool) map[wire.NodeID]wire.Slot {
+	applied := map[wire.NodeID]wire.Slot{}
 	for _, p := range o.w.procs {
 		if selected(p) {
-			sum += p.reps[o.g-1].applied
+			applied[p.id] = p.reps[o.g-1].applied
 		}
 	}
-	return sum
+	return applied
+}
+
+// voterAppliedSince reports whether a working voter has got beyond its slot in an earlier result of appliedBy. A sum over
+// the voters would fall when one of them stops, and hide the progress of the others.
+func (o *oracle) voterAppliedSince(before map[wire.NodeID]wire.Slot) bool {
+	for id, slot := range o.appliedBy(o.workingVoter) {
+		if slot > before[id] {
+			return true
+		}
+	}
+	return false
 }
 
 // replayBacklog returns the number of slots that must be applied before every group has a node that may propose. It is
@@ -421,7 +433,9 @@ func (w *world) runWhileApplying(done func() bool) bool {
 	}
 	applied := func() (sum wire.Slot) {
 		for _, o := range w.oracles {
-			sum += o.appliedSum(w.working)
+			for _, slot := range o.appliedBy(w.working) {
+				sum += slot
+			}
 		}
 		return sum
 	}
