@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"math"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -293,15 +292,8 @@ func TestRecoveringNodeIsNotAdded(t *testing.T) {
 // cluster is native. An empty node that hears both answers then reconnects for ever.
 func TestCopyAfterFirstRunStaysNative(t *testing.T) {
 	w := newTestNet(t)
-	home := filepath.Join(t.TempDir(), "home")
 	first := w.start("a", 1, nil, from(NoOrigin))
-	if err := os.WriteFile(home, []byte("1\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	second := w.start("a", 1, first.disk, func(c *Config) {
-		from(NoOrigin)(c)
-		c.Home = home
-	})
+	second := w.start("a", 1, copiedDisk{first.disk.(*vfs.Mem)}, from(NoOrigin))
 	if !second.copied || !second.own.native {
 		t.Errorf("copied: %v, native: %v", second.copied, second.own.native)
 	}
