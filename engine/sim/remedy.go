@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
@@ -183,7 +184,10 @@ func (p *proc) looksForeign() bool {
 		return false
 	}
 	own := p.d.Tell(p.id, transport.Standing{})
-	return own.Flags&(transport.Closed|transport.Suspect) == 0
+	if own.Flags&transport.Suspect != 0 { // a recovering node is left alone, unless its log says that it lacks the UUID
+		return own.Founding == 0 && strings.Contains(fmt.Sprint(p.refusal), transport.RejectFounding.String())
+	}
+	return own.Flags&transport.Closed == 0
 }
 
 // follow takes the first step of r whose condition holds and that is possible. It reports whether there was one.

@@ -91,9 +91,8 @@ func (d *decision) checkPeer(peer wire.NodeID, s transport.Standing) error {
 	if s.Flags&flagRemoved != 0 && d.v.running && d.mayDismiss(peer, s) {
 		d.actions = append(d.actions, actDismiss)
 	}
-	if d.checkHistory(d.v, s) != 0 {
-		return transport.Refuse(transport.RejectForgotten,
-			"node %d may have lost votes: it was a member before, but its data directory is empty or an older copy", peer)
+	if verdict := d.checkHistory(d.v, s); verdict != 0 {
+		return d.refuseHistory(peer, s, verdict)
 	}
 	if !d.recovering && d.reportedOutdated(s) {
 		d.outdatedBy = peer
@@ -155,6 +154,17 @@ func (d *decision) checkPeer(peer wire.NodeID, s transport.Standing) error {
 			r.uuid = s.Founding
 		}
 	})
+}
+
+// refuseHistory explains a verdict of checkHistory. Without a UUID, this node cannot tell a peer that has recovered on a new
+// directory from a node of another cluster. Waiting does not help then, and this node's directory is the outdated one.
+func (st *state) refuseHistory(peer wire.NodeID, s transport.Standing, verdict transport.Flags) error {
+	established := hasData(s) && s.Flags&transport.Closed != 0
+	if verdict == transport.Forgotten && established && st.own.uuid == 0 {
+		return withoutUUID("this node", peer, s.Founding)
+	}
+	return transport.Refuse(transport.RejectForgotten,
+		"node %d may have lost votes: it was a member before, but its data directory is empty or an older copy", peer)
 }
 
 // recordPeer stores the identity that a peer presented. An identity may include the peer's verdict on whether this

@@ -48,6 +48,12 @@ const fromElsewhere = "one of the two data directories is from an earlier bootst
 	"if it is the other node's, move that directory away and start the node on an empty one; " +
 	"otherwise correct the members' addresses"
 
+// withoutUUID returns the refusal for a node that has no UUID, although its peer's cluster has confirmed one.
+func withoutUUID(who string, peer wire.NodeID, uuid uint64) error {
+	return transport.Refuse(transport.RejectFounding,
+		"%s has data but no cluster UUID, while every member of node %d's cluster has %016x: "+fromElsewhere, who, peer, uuid)
+}
+
 // checkUUID handles the case where this node and the peer both have data, but at least one of them has no cluster UUID.
 func (d *decision) checkUUID(peer wire.NodeID, s transport.Standing) error {
 	const new = transport.Empty | transport.Suspect | transport.Joining
@@ -59,23 +65,18 @@ func (d *decision) checkUUID(peer wire.NodeID, s transport.Standing) error {
 	if d.recovering || d.joining || (s.Flags&new != 0 || d.empty) && !lacks {
 		return nil
 	}
-	none := func(who string, of wire.NodeID, number uint64) error {
-		return transport.Refuse(transport.RejectFounding,
-			"%s has data but no cluster UUID, while every member of node %d's cluster has %016x: "+fromElsewhere, who,
-			of, number)
-	}
 	switch {
 	case s.Flags&transport.Forgotten != 0:
 		return transport.Refuse(transport.RejectFounding,
 			"node %d remembers this node on another data directory: "+fromElsewhere, peer)
 	case s.Founding == 0 && d.own.confirmed:
-		return none(fmt.Sprintf("node %d", peer), d.node, d.own.uuid)
+		return withoutUUID(fmt.Sprintf("node %d", peer), d.node, d.own.uuid)
 	case lacks && s.Flags&(transport.Judges|flagRemoved) == transport.Judges && d.own.met[peer].directory == s.Directory:
 		// This node has met the peer before, so it belongs to the cluster, and it must once have stored the UUID.
 		return d.startRecovery(fmt.Sprintf("node %d knows that this node has stored the cluster UUID, which it now "+
 			"lacks: its data directory is an older copy", peer))
 	case lacks:
-		return none("this node", peer, s.Founding)
+		return withoutUUID("this node", peer, s.Founding)
 	case s.Founding != 0 && d.own.uuid == 0 && s.Flags&transport.Judges == 0:
 		return ErrWait // the peer has not yet said whether it remembers this node
 	}

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/transport"
@@ -121,5 +122,25 @@ func TestJoinedPeerLendsNoUUID(t *testing.T) {
 	}, changes{
 		"joined":    all(isNative, peerIs(transport.Joining)),
 		"never met": neverMet,
+	})
+}
+
+// TestNodeWithoutUUIDIsToldToStartEmpty returns a node to a directory from before the UUID, after its peer has replaced its
+// own. If the refusal blamed the peer, the operator would wait for a recovery that never comes.
+func TestNodeWithoutUUIDIsToldToStartEmpty(t *testing.T) {
+	blamesItself := func(x *situation) bool {
+		return strings.Contains(x.decide().verdict.Error(), "this node has data but no cluster UUID")
+	}
+	replaced := func(x *situation) {
+		x.own.uuid = 0
+		x.s.Directory++
+	}
+	vary(t, "blames itself", blamesItself, all(replaced, peerIs(closed)), changes{"recovering": isRecovering}, changes{
+		"unconfirmed peer": peerIsNot(closed),
+		"empty peer":       peerIs(empty),
+		"older peer": func(x *situation) {
+			x.s.Directory--
+			x.s.Starts--
+		},
 	})
 }
