@@ -378,18 +378,35 @@ func (w *world) checkReplies() {
 	}
 }
 
-// checkRoomForClients checks that the attempts which clients have abandoned do not fill a node for good (L6). On slow links
-// they outlast the replies, and the node would refuse the final scan.
+// checkRoomForClients checks that requests for which no client waits do not fill a node for good (L6). On slow links,
+// abandoned attempts and the node's own read barriers outlast the replies, and the node would refuse the final scan.
 func (w *world) checkRoomForClients() {
 	full := func(p *proc) bool {
-		return w.working(p) && w.member(p) && slices.ContainsFunc(p.reps, func(r *replica) bool {
-			return slices.ContainsFunc(r.d.Usage(), func(u engine.Usage) bool {
-				return u.Name == "clients waiting, bytes" && u.Used > u.Max/2
-			})
-		})
+		return w.working(p) && w.member(p) && !p.auxiliary() && slices.ContainsFunc(p.reps, (*replica).isBusy)
 	}
-	if !w.runUntil(w.now+int64(time.Minute), func() bool { return !slices.ContainsFunc(w.procs, full) }) {
-		w.fail("L6", w.procs[slices.IndexFunc(w.procs, full)].id, 0, "still holds requests that no client waits for")
+	for deadline := w.now + int64(time.Minute); ; w.runUntil(w.now+int64(100*time.Millisecond), nil) {
+		i := slices.IndexFunc(w.procs, full)
+		if i < 0 {
+			return
+		}
+		if w.now > deadline {
+			w.fail("L6", w.procs[i].id, 0, "still holds requests that no client waits for")
+		}
+	}
+}
+
+// isBusy reports whether the replica refuses a scan for lack of room.
+func (r *replica) isBusy() (busy bool) {
+	r.scan(func(a *wire.Answer) { busy = a.Status == wire.StatusBusy })
+	r.p.poke()
+	return busy
+}
+
+// scan reads the replica's entire state at once, outside the schedule.
+func (r *replica) scan(answered func(*wire.Answer)) {
+	r.d.Ask(kv.AppendQueryScan(nil, 0, 0, true), wire.QueryStale, answered)
+	for r.d.ApplyDue() {
+		r.d.Apply()
 	}
 }
 
@@ -558,7 +575,7 @@ func (w *world) checkEnd() {
 // compareState scans a replica's entire state and compares it with the reference model.
 func (w *world) compareState(r *replica) {
 	rows, want, id, m := 0, -1, r.p.id, &r.o.model
-	r.d.Ask(kv.AppendQueryScan(nil, 0, 0, true), wire.QueryStale, func(a *wire.Answer) {
+	r.scan(func(a *wire.Answer) {
 		page, err := kv.DecodeScanPage(a.Body)
 		want = m.rows(a.Slot)
 		for err == nil {
@@ -584,9 +601,6 @@ func (w *world) compareState(r *replica) {
 			w.fail("S11", id, a.Slot, "the final state lacks acknowledged slot %d", r.o.acked)
 		}
 	})
-	for r.d.ApplyDue() {
-		r.d.Apply()
-	}
 	if rows != want {
 		w.fail("S11", id, 0, "%d keys, expected %d", rows, want)
 	}
