@@ -20,7 +20,8 @@ import (
 //     handshakes, so the level travels ahead of the entries.
 //   - A node raises the level by itself to the highest that every member supports. Until then, a cluster can roll back.
 //     Any member can hold that back (Agreement.Hold).
-//   - A node without data assumes the highest level, until a handshake shows a lower one.
+//   - A node without data assumes the highest level, until a handshake shows a lower one. It never goes below the
+//     level of a peer that has its cluster's data.
 //
 // The version of the user's state machine is a second level, and follows the same rules.
 
@@ -171,7 +172,18 @@ func (st *state) levelsWith(own Stored, s transport.Standing, supported Levels) 
 		l = l.Max(theirs)
 	}
 	if st.empty && !own.Restored {
-		l = l.Min(theirs)
+		// Every change repeats the handshakes, so following each peer in turn would keep the node reconnecting for ever.
+		l = l.Min(theirs.Max(st.reachedInCluster()))
+	}
+	return l
+}
+
+// reachedInCluster returns the highest levels of the peers that have data and this node's cluster UUID.
+func (st *state) reachedInCluster() (l Levels) {
+	for _, s := range st.heard {
+		if hasData(s) && s.Founding != 0 && s.Founding == st.own.uuid {
+			l = l.Max(reachedIn(s.Details))
+		}
 	}
 	return l
 }
