@@ -60,6 +60,17 @@ func (p *proc) noteLevels() {
 	}
 	if w := p.w; version > w.reached && p.disk.known[0].highest() != 0 {
 		w.reached = version
+		w.noteRiseDuringAdditions()
+	}
+}
+
+// noteRiseDuringAdditions records a rise for the nodes whose addition is not complete. No member need know of them yet, so
+// the rise may lock them out (docs/operate/upgrading.md).
+func (w *world) noteRiseDuringAdditions() {
+	for _, q := range w.oracles[0].requests {
+		if q.Add.Node != 0 && !q.ended {
+			w.proc(q.Add.Node).reachedWhenAdded = w.reached
+		}
 	}
 }
 
@@ -95,7 +106,7 @@ func (p *proc) inquire(ask func(wire.NodeID) (transport.Standing, error)) {
 }
 
 // raise puts a version of the state machine in force. Every member must have run a build that supports it, unless
-// it was added after the version had risen.
+// the version had risen before its addition was complete.
 func (m *model) raise(w *world, s wire.Slot, version int) {
 	if version <= m.version {
 		return

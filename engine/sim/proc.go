@@ -69,7 +69,7 @@ type proc struct {
 	lossState        lossState
 	build            int   // see levels.go
 	newestBuild      int   // the newest build that the node has ever run
-	reachedWhenAdded int   // world.reached when the node's addition to group 1 was chosen
+	reachedWhenAdded int   // world.reached when the node's addition to group 1 was complete
 	oldBuild         bool  // the node runs an old build, which has no identity handshake
 	duplicate        bool  // the process runs on a copy of the node's directory, at another address
 	foreign          bool  // the process has this node's ID but belongs to another cluster
