@@ -178,6 +178,9 @@ func (st *state) compare(v view, s transport.Standing) (*Mismatch, error) {
 	if err := checkSupport(v.peer, s.Details, v.stored); err != nil && (!st.empty || v.stored.Restored) {
 		return nil, err
 	}
+	if err := st.checkEmptyPeer(v.peer, s); err != nil {
+		return nil, err
+	}
 	if why := tooOldFor(v.peer, s, v.version); why != "" { // the peer refuses this node too, but cannot tell it why
 		return nil, transport.Refuse(transport.RejectVersion, "%s; %s", why, remedy.For(remedy.Case{Cause: remedy.OldBuild}))
 	}

@@ -157,11 +157,11 @@ func (d *decision) checkPeer(peer wire.NodeID, s transport.Standing) error {
 }
 
 // refuseHistory explains a verdict of checkHistory. Without a UUID, this node cannot tell a peer that has recovered on a new
-// directory from a node of another cluster. Waiting does not help then, and this node's directory is the outdated one.
+// directory from a node of another cluster. Waiting does not help then, so the operator must decide.
 func (st *state) refuseHistory(peer wire.NodeID, s transport.Standing, verdict transport.Flags) error {
 	established := hasData(s) && s.Flags&transport.Closed != 0
 	if verdict == transport.Forgotten && established && st.own.uuid == 0 {
-		return withoutUUID("this node", peer, s.Founding)
+		return lacksUUID(peer, s.Founding)
 	}
 	return transport.Refuse(transport.RejectForgotten,
 		"node %d may have lost votes: it was a member before, but its data directory is empty or an older copy", peer)

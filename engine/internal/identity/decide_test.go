@@ -325,18 +325,21 @@ func TestSettingClauses(t *testing.T) {
 		changes{"empty peer is higher": all(peerIs(empty), peerSays(levelKey, "1")),
 			"restored": func(x *situation) { x.v.stored = Stored{Restored: true, Level: 1} }},
 		changes{"peer is lower": func(x *situation) { x.v.stored.Level = 1 }})
-	// An empty node that followed a peer which is behind would alternate between two levels, and reconnect each time.
-	third := func(uuid uint64, f transport.Flags) func(*situation) {
+	// An empty node that followed such a peer would alternate between two levels, and reconnect each time.
+	atLevel1 := func(uuid uint64, f transport.Flags) func(*situation) {
 		return func(x *situation) {
 			x.heard[3] = transport.Standing{Founding: uuid, Flags: f, Details: transport.Details("").With(levelKey, "1")}
 		}
 	}
-	vary(t, "stays at its cluster's level",
-		func(x *situation) bool { return x.levelsWith(Stored{Level: 1}, x.s, Levels{Level: Level}).Level == 1 },
-		all(isEmpty, third(ownUUID, 0)), changes{"empty peer": peerIs(empty)}, changes{
-			"only an empty node is higher": third(ownUUID, empty),
-			"another cluster is higher":    third(otherUUID, 0),
-			"no UUID":                      all(third(0, 0), func(x *situation) { x.own.uuid = 0 }),
+	vary(t, "refuses an empty peer below its cluster", func(x *situation) bool { return !admits(x) },
+		all(func(x *situation) { x.v.described = true }, isEmpty, peerIs(empty), peerSays(Mode.Key(), "multi"),
+			atLevel1(ownUUID, 0)), nil, changes{
+			"the peer has caught up":       peerSays(levelKey, "1"),
+			"the peer has data":            peerIsNot(empty),
+			"this node has data":           hasVoted,
+			"only an empty node is higher": atLevel1(ownUUID, empty),
+			"another cluster is higher":    atLevel1(otherUUID, 0),
+			"no UUID":                      all(atLevel1(0, 0), func(x *situation) { x.own.uuid = 0 }),
 		})
 	vary(t, "cluster always invites", (*situation).joinsNative,
 		func(x *situation) {

@@ -1,8 +1,6 @@
 package identity
 
 import (
-	"fmt"
-
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
@@ -27,8 +25,8 @@ func invitation(directory, uuid uint64, other transport.Standing) uint64 {
 	return directory ^ uuid
 }
 
-// emptyJoiner reports whether this node joins and believes that it has never voted. A node is added only after its first
-// promise, so if a member knows it as a voter, it has lost its data. That holds even if the directory was once invited.
+// emptyJoiner reports whether this node joins and believes that it has never voted. If a member knows it as a voter, it may
+// have lost its data. That holds even if the directory was once invited.
 func (st *state) emptyJoiner() bool {
 	return st.joining && st.empty && !st.recovering && !plant.Is(plant.UninvitedVotes)
 }
@@ -117,7 +115,7 @@ func (d *decision) checkInvitation(peer wire.NodeID, s transport.Standing) error
 		d.actions = append(d.actions, actInvite)
 	}
 	if d.emptyJoiner() && s.Flags&transport.Forgotten != 0 {
-		return d.startRecovery(fmt.Sprintf("its data directory is empty, and node %d knows it as a voting member", peer))
+		return d.startRecovery(emptyVoter(peer))
 	}
 	return nil
 }

@@ -20,8 +20,7 @@ import (
 //     handshakes, so the level travels ahead of the entries.
 //   - A node raises the level by itself to the highest that every member supports. Until then, a cluster can roll back.
 //     Any member can hold that back (Agreement.Hold).
-//   - A node without data assumes the highest level, until a handshake shows a lower one. It never goes below the
-//     level of a peer that has its cluster's data.
+//   - A node without data assumes the highest level, until a handshake shows a lower one.
 //
 // The version of the user's state machine is a second level, and follows the same rules.
 
@@ -139,6 +138,20 @@ func checkSupport(peer wire.NodeID, text transport.Details, stored Stored) error
 	return nil
 }
 
+// checkEmptyPeer makes an empty node refuse an empty peer that is below the levels of this node's cluster. Neither believes
+// the other's higher levels. The node would alternate between the two, and repeat all its handshakes at each change.
+func (st *state) checkEmptyPeer(peer wire.NodeID, s transport.Standing) error {
+	behind := func(member transport.Standing) bool {
+		ours := member.Founding != 0 && member.Founding == st.own.uuid
+		return ours && hasData(member) && !reachedIn(s.Details).Covers(reachedIn(member.Details))
+	}
+	if !st.empty || hasData(s) || !st.heardAny(behind) {
+		return nil
+	}
+	return transport.Refuse(transport.RejectVersion, "node %d has no data, and is below this cluster's level or state "+
+		"machine version: upgrade it if its build is older; otherwise it only has to meet a member that has data", peer)
+}
+
 // tooOldFor returns why a build with the given highest state machine version cannot follow a peer's log, or "" if it can. The
 // levels of a peer without data do not count, because it only assumes them.
 func tooOldFor(peer wire.NodeID, s transport.Standing, version int) string {
@@ -172,18 +185,7 @@ func (st *state) levelsWith(own Stored, s transport.Standing, supported Levels) 
 		l = l.Max(theirs)
 	}
 	if st.empty && !own.Restored {
-		// Every change repeats the handshakes, so following each peer in turn would keep the node reconnecting for ever.
-		l = l.Min(theirs.Max(st.reachedInCluster()))
-	}
-	return l
-}
-
-// reachedInCluster returns the highest levels of the peers that have data and this node's cluster UUID.
-func (st *state) reachedInCluster() (l Levels) {
-	for _, s := range st.heard {
-		if hasData(s) && s.Founding != 0 && s.Founding == st.own.uuid {
-			l = l.Max(reachedIn(s.Details))
-		}
+		l = l.Min(theirs)
 	}
 	return l
 }

@@ -14,7 +14,7 @@ func (d *decision) agree(peer wire.NodeID, s transport.Standing) {
 	if !d.foreign(s) || d.own.confirmed || d.own.met[peer].directory != s.Directory {
 		return
 	}
-	// A native cluster adds no member before it has a UUID, so a joined peer with another one got it from another cluster.
+	// A native cluster adds no member before it has a UUID, so a joined peer may have another cluster's.
 	if d.own.native && s.Flags&transport.Joining != 0 {
 		return
 	}
@@ -48,10 +48,12 @@ const fromElsewhere = "one of the two data directories is from an earlier bootst
 	"if it is the other node's, move that directory away and start the node on an empty one; " +
 	"otherwise correct the members' addresses"
 
-// withoutUUID returns the refusal for a node that has no UUID, although its peer's cluster has confirmed one.
-func withoutUUID(who string, peer wire.NodeID, uuid uint64) error {
+// lacksUUID returns this node's refusal of a peer whose cluster has confirmed a UUID, although this node has none.
+func lacksUUID(peer wire.NodeID, uuid uint64) error {
 	return transport.Refuse(transport.RejectFounding,
-		"%s has data but no cluster UUID, while every member of node %d's cluster has %016x: "+fromElsewhere, who, peer, uuid)
+		"this node has data but no cluster UUID, while every member of node %d's cluster has %016x: if that is the right "+
+			"cluster, move this node's data directory away and start it on an empty one; otherwise correct the members' addresses",
+		peer, uuid)
 }
 
 // checkUUID handles the case where this node and the peer both have data, but at least one of them has no cluster UUID.
@@ -70,13 +72,15 @@ func (d *decision) checkUUID(peer wire.NodeID, s transport.Standing) error {
 		return transport.Refuse(transport.RejectFounding,
 			"node %d remembers this node on another data directory: "+fromElsewhere, peer)
 	case s.Founding == 0 && d.own.confirmed:
-		return withoutUUID(fmt.Sprintf("node %d", peer), d.node, d.own.uuid)
+		return transport.Refuse(transport.RejectFounding,
+			"node %d has data but no cluster UUID, while every member of node %d's cluster has %016x: "+fromElsewhere,
+			peer, d.node, d.own.uuid)
 	case lacks && s.Flags&(transport.Judges|flagRemoved) == transport.Judges && d.own.met[peer].directory == s.Directory:
 		// This node has met the peer before, so it belongs to the cluster, and it must once have stored the UUID.
 		return d.startRecovery(fmt.Sprintf("node %d knows that this node has stored the cluster UUID, which it now "+
 			"lacks: its data directory is an older copy", peer))
 	case lacks:
-		return withoutUUID("this node", peer, s.Founding)
+		return lacksUUID(peer, s.Founding)
 	case s.Founding != 0 && d.own.uuid == 0 && s.Flags&transport.Judges == 0:
 		return ErrWait // the peer has not yet said whether it remembers this node
 	}

@@ -129,7 +129,7 @@ func TestJoinedPeerLendsNoUUID(t *testing.T) {
 // own. If the refusal blamed the peer, the operator would wait for a recovery that never comes.
 func TestNodeWithoutUUIDIsToldToStartEmpty(t *testing.T) {
 	blamesItself := func(x *situation) bool {
-		return strings.Contains(x.decide().verdict.Error(), "this node has data but no cluster UUID")
+		return strings.Contains(x.decide().verdict.Error(), "move this node's data directory away")
 	}
 	replaced := func(x *situation) {
 		x.own.uuid = 0

@@ -31,6 +31,11 @@ func (st *state) namesVoter(v view) bool {
 	return running && v.member && v.Members.Slot != 0 && v.stored.Level >= feature.Recovery && !st.recovering
 }
 
+// emptyVoter returns the recovery reason of an empty node that a peer knows as a voter.
+func emptyVoter(peer wire.NodeID) string {
+	return fmt.Sprintf("its data directory is empty, and node %d knows it as a voting member", peer)
+}
+
 // checkNamedVoter starts the recovery of a waiting node that a peer names as a voter, and gives it the cluster's UUID.
 func (d *decision) checkNamedVoter(peer wire.NodeID, s transport.Standing) error {
 	slot, err := strconv.ParseUint(s.Details.Get(voterInKey), 10, 64)
@@ -38,15 +43,15 @@ func (d *decision) checkNamedVoter(peer wire.NodeID, s transport.Standing) error
 		return nil
 	}
 	serving := s.Flags&flagServing != 0
-	// A directory that was moved during the change may have voted for it without learning the outcome. That can hold for
-	// so many nodes that they could not recover.
+	// A directory that was moved during the change may have voted for it without learning the outcome. With two voters,
+	// it could never recover.
 	predatesChange := wire.Slot(slot) > max(d.v.Members.Slot, d.v.Last)
 	switch {
 	case d.recovering:
 	case d.v.Alone(d.node): // it may have chosen values on its own, so checkClaim stops it
 		return nil
 	case (d.unverified() || d.emptyJoiner()) && (serving || d.v.knows):
-		err = d.startRecovery(fmt.Sprintf("its data directory is empty, and node %d knows it as a voting member", peer))
+		err = d.startRecovery(emptyVoter(peer))
 	case d.copied && serving && s.Founding == d.own.uuid && predatesChange:
 		err = d.startRecovery("its data directory is a copy from before a membership change")
 	default:
