@@ -142,6 +142,9 @@ func (p *proc) admits(q *proc, s transport.Standing) bool {
 	}
 	p.refusal = cmp.Or(err, p.refusal)
 	otherUUID := err != nil && s.Founding != 0 && s.Founding != p.savedIdentity().UUID
+	if otherUUID && s.Flags&(transport.Closed|transport.Empty) == transport.Closed {
+		p.refusedUUID = true
+	}
 	if s.Flags&transport.Forgotten != 0 || otherUUID {
 		p.disowned = true
 	}

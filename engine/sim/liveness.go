@@ -110,7 +110,7 @@ func (w *world) awaitConnections() {
 // connectedBy returns when the node that started last stops waiting for its handshakes, and for a voter that stays silent.
 func (w *world) connectedBy() int64 {
 	wait := 8 * w.k.RoundTrip
-	absent := w.linksGone || slices.ContainsFunc(w.procs, func(p *proc) bool { return p.lost || p.d == nil })
+	absent := w.linksGone || slices.ContainsFunc(w.procs, func(p *proc) bool { return p.lost || p.d == nil && p.hasVoted() })
 	// A node on an empty directory may exchange no frames until its peers have a leader.
 	empty := slices.ContainsFunc(w.procs, func(p *proc) bool { return p.d != nil && p.lossState.unaware })
 	// A node that is left on an outdated build fails the handshake, although its port accepts connections.
@@ -395,8 +395,12 @@ func (w *world) checkRoomForClients() {
 	}
 }
 
-// isBusy reports whether the replica refuses a scan for lack of room.
+// isBusy reports whether the replica's requests take half of their limit, or it refuses a scan for lack of room.
 func (r *replica) isBusy() (busy bool) {
+	halfFull := func(u engine.Usage) bool { return u.Name == "clients waiting, bytes" && u.Used > u.Max/2 }
+	if slices.ContainsFunc(r.d.Usage(), halfFull) {
+		return true
+	}
 	r.scan(func(a *wire.Answer) { busy = a.Status == wire.StatusBusy })
 	r.p.poke()
 	return busy

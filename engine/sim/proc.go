@@ -40,19 +40,20 @@ type proc struct {
 	tasks   []*task
 	running *task // the task that was last continued
 
-	history    nodeHistory
-	earlier    []earlierDir // snapshots of the volume that have yet to return
-	volume     *earlierDir  // the node's volume while it runs without it, or nil
-	retiredRun int          // the runID of the last process that was told to stop
-	restarts   int          // see retryUnattended
-	unaided    bool         // it must recover by itself
-	refusal    error        // why the process has last refused a peer, or nil
-	disowned   bool         // a peer knows another directory of the node, or has another UUID and was refused
-	rollback   rollback
-	outOfReach nodeSet // see noteOutages
-	hindered   nodeSet // likewise
-	startedAt  int64   // by wallClock
-	afterWrite func()  // a fault that waits for the process's next write to its log, or nil
+	history     nodeHistory
+	earlier     []earlierDir // snapshots of the volume that have yet to return
+	volume      *earlierDir  // the node's volume while it runs without it, or nil
+	retiredRun  int          // the runID of the last process that was told to stop
+	restarts    int          // see retryUnattended
+	unaided     bool         // it must recover by itself
+	refusal     error        // why the process has last refused a peer, or nil
+	disowned    bool         // a peer knows another directory of the node, or has another UUID and was refused
+	refusedUUID bool         // the process has refused a peer that has data and another, confirmed UUID
+	rollback    rollback
+	outOfReach  nodeSet // see noteOutages
+	hindered    nodeSet // likewise
+	startedAt   int64   // by wallClock
+	afterWrite  func()  // a fault that waits for the process's next write to its log, or nil
 
 	pausedUntil      int64
 	stalledUntil     int64 // the disk completes no operation before this time
@@ -185,6 +186,7 @@ func (p *proc) start(bootstrap bool) {
 	p.afterWrite = nil
 	p.refusal = nil
 	p.disowned = false
+	p.refusedUUID = false
 	p.outOfReach = 0
 	p.hindered = 0
 	p.due = [stages]bool{}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
@@ -185,7 +184,7 @@ func (p *proc) looksForeign() bool {
 	}
 	own := p.d.Tell(p.id, transport.Standing{})
 	if own.Flags&transport.Suspect != 0 { // a recovering node is left alone, unless its log says that it lacks the UUID
-		return own.Founding == 0 && strings.Contains(fmt.Sprint(p.refusal), transport.RejectFounding.String())
+		return own.Founding == 0 && p.refusedUUID
 	}
 	return own.Flags&transport.Closed == 0
 }
