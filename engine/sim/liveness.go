@@ -449,7 +449,10 @@ func (w *world) checkCaughtUp() {
 // runWhileApplying waits a minute for done. The smallest queues and the duels of mode basic work off a backlog more
 // slowly, so they get up to three minutes while slots are still being applied.
 func (w *world) runWhileApplying(done func() bool) bool {
-	if l := &w.k.Limits; w.k.Mode != paxos.ModeBasic && min(l.SyncBacklog, l.ApplyBacklog, int64(l.PeerBytes)) > 4<<10 {
+	l := &w.k.Limits
+	smallBudget := l.Memory != 0 && l.Memory <= 64<<10 // its parts are such queues
+	smallQueues := min(l.SyncBacklog, l.ApplyBacklog, int64(l.PeerBytes)) <= 4<<10 || smallBudget
+	if w.k.Mode != paxos.ModeBasic && !smallQueues {
 		return w.runUntil(w.now+int64(time.Minute), done)
 	}
 	applied := func() (sum wire.Slot) {
