@@ -123,13 +123,20 @@ func (p *proc) findWitnesses() {
 				continue
 			}
 			incarnation := q.disk.known[i].incarnationMap.of(p.id)
-			if incarnation>>32 > own.incarnationMap.of(p.id)>>32 {
+			later := incarnation>>32 > own.incarnationMap.of(p.id)>>32
+			if later && !r.o.removedAt(p.id, q.disk.known[i].snap) {
 				r.answers.witnesses[q.id] = witnessRun{runID: q.runID, vote: wire.SlotMax}
 			} else if incarnation == 0 && q.reps[i].votesSeen[p.id] > own.last() {
 				r.answers.witnesses[q.id] = witnessRun{runID: q.runID, vote: q.reps[i].votesSeen[p.id]}
 			}
 		}
 	}
+}
+
+// removedAt reports whether the node votes in no slot after s, because it was removed. A peer that restarts from a snapshot
+// of s forgets the node's incarnation. No quorum needs it from that peer, which knows every slot that the node could decide.
+func (o *oracle) removedAt(id wire.NodeID, s wire.Slot) bool {
+	return slices.ContainsFunc(o.configs, func(m wire.Membership) bool { return m.Removes(id) && m.From <= s+1 })
 }
 
 // noteHandshake is called when p exchanges identities with q. Only if p has dialed does q say what it remembers.
