@@ -212,6 +212,7 @@ func (w *world) checkProgress(property string, timeouts int) {
 	stuck := func(o *oracle) bool { return o.prefix == o.begun }
 	limit := time.Duration(timeouts)*w.grownTimeout() + 40*(w.k.Delay+w.k.Sync+w.k.Turn+w.k.Apply)
 	limit += time.Duration(w.replayBacklog()) * w.k.Apply
+	limit += 2 * w.undecidedTransfer() // a new leader gets these values in promises, and sends them again
 	if w.k.Mode == paxos.ModeBasic { // Allow for several proposers backing off in turn, and for filling holes.
 		limit += time.Duration(400+8*w.k.HoleTicks) * w.k.Tick
 	}
@@ -243,6 +244,25 @@ func (w *world) checkProgress(property string, timeouts int) {
 			}
 		}
 	}
+}
+
+// undecidedTransfer returns how long a link takes to carry the votes that a working node holds above its chosen prefix.
+func (w *world) undecidedTransfer() time.Duration {
+	if w.k.Bandwidth == 0 {
+		return 0
+	}
+	var most int64
+	for _, p := range w.procs {
+		if !w.working(p) {
+			continue
+		}
+		var bytes int64
+		for _, r := range p.reps {
+			bytes += r.d.Status().AheadBytes
+		}
+		most = max(most, bytes)
+	}
+	return time.Duration(most) * time.Second / time.Duration(w.k.Bandwidth)
 }
 
 // sendsSnapshot reports whether a working node sends a snapshot while a working voter lags.
