@@ -213,7 +213,7 @@ func (w *world) checkProgress(property string, timeouts int) {
 	limit := time.Duration(timeouts)*w.grownTimeout() + 40*(w.k.Delay+w.k.Sync+w.k.Turn+w.k.Apply)
 	limit += time.Duration(w.replayBacklog()) * w.k.Apply
 	limit += 2 * w.undecidedTransfer() // a new leader gets these values in promises, and sends them again
-	if w.k.Mode == paxos.ModeBasic { // Allow for several proposers backing off in turn, and for filling holes.
+	if w.k.Mode == paxos.ModeBasic {   // Allow for several proposers backing off in turn, and for filling holes.
 		limit += time.Duration(400+8*w.k.HoleTicks) * w.k.Tick
 	}
 	if w.k.Mode == paxos.ModeFast { // allow for filling holes one at a time
