@@ -519,7 +519,8 @@ func (w *world) checkCatchUpEnds() {
 			return slices.ContainsFunc(p.reps, func(r *replica) bool { return r.d.Transfers() > 0 })
 		})
 	}
-	// A sender gives up on a silent peer after 15 s, and on a file that has decayed after 11 attempts of up to 2.5 s each.
+	// A sender gives up on a silent peer after 15 s, and on a file that has decayed after 11 attempts of up to 2.5 s
+	// each (see restartsMax in package snapshotter).
 	if !w.runUntil(w.now+int64(30*time.Second), sent) {
 		w.fail("L7", 0, 0, "a snapshot is still being sent to a node that has caught up")
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // A voter on an empty directory or an old copy waits for the members that it knows, which may all have been removed. So the
-// current members tell it in the handshake that it is a voter, which starts its recovery. That member's cluster must be
+// current members tell it in the handshake that it is a voter, which starts its recovery. The sender's cluster must be
 // running, or a leftover node could keep a new cluster from bootstrapping.
 
 // voterInKey holds the slot of the sender's newest configuration, if the receiver is a voter.
@@ -55,9 +55,9 @@ func (d *decision) checkNamedVoter(peer wire.NodeID, s transport.Standing) error
 		return nil
 	}
 	serving := s.Flags&flagServing != 0
-	// A directory that was moved during the change may have voted for it without learning the outcome. With two voters,
-	// it could never recover, so it waits for its witnesses instead. Once two peers know the change, it recovers anyway:
-	// it may only have been catching up, and its witnesses may have been removed.
+	// A directory that was moved during a change may have voted for the change without learning the outcome. A single peer
+	// is too few for a recovery, so the node waits for its witnesses. If two peers know a newer configuration, the node
+	// recovers, because its witnesses may have been removed.
 	mayHaveVoted := wire.Slot(slot) <= d.v.Last
 	predatesChange := wire.Slot(slot) > d.v.Members.Slot && (!mayHaveVoted || d.votersAhead() >= 2)
 	switch {
