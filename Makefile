@@ -285,14 +285,14 @@ PUBLISHED_PEERS := --cells do:16:1,do:16:256,block:16:16384,read:16:1,read:16:25
   --engines paxbench,etcd-raft,etcd-raft-3.7,hashicorp-raft,dragonboat,dragonboat-pebble
 
 # -j1 keeps the measurements from disturbing each other.
-results: ## record everything that is published, about 150 minutes; needs root and 'make systems'; see results/README.md
+results: ## record everything that is published, about 165 minutes; needs root and 'make systems'; see results/README.md
 	$(MAKE) -j1 $(WORK)/paxbench $(WORK)/peers.json $(WORK)/systems.json $(CONDITIONS:%=$(WORK)/%) $(WORK)/systems-filled.json \
 	  results-wire results-chores peers results-systems results-conditions results-filled results-own PEERFLAGS='$(PUBLISHED_PEERS) $(PEERFLAGS)'
 
 # record measures the experiments whose names start with the pattern $(1).
 record = $(WORK)/paxbench benchmarks $(RESULTS) --record $(WORK) --only '$(1)' --rounds $(ROUNDS) --flags '$(RESULTFLAGS)'
 
-results-own: $(WORK)/paxbench .results/nogroupcommit $(WORK)/example.json ## record results/experiments.txt, about an hour; needs root and 'make systems' (ONLY=regexp of names, ROUNDS=5, RESULTFLAGS=more flags)
+results-own: $(WORK)/paxbench .results/nogroupcommit $(WORK)/example.json ## record results/experiments.txt, about 75 minutes; needs root and 'make systems' (ONLY=regexp of names, ROUNDS=5, RESULTFLAGS=more flags)
 	$(call publish,example.json)
 	$(call record,$(ONLY))
 

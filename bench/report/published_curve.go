@@ -21,9 +21,7 @@ var curveTable = publishedTable{name: "curve", title: "How does latency grow wit
 		"own client, and makes one write of 16 bytes at a time. A line turns upward where more callers only wait longer. " +
 		"That limit depends on the cores, which the nodes share with the load and the emulated links. See " +
 		"[what is unfair](docs/benchmark/comparing-systems.md#what-is-unfair).\n\n" +
-		"```sh\n" + curveCommand + "\n```\n\n" +
-		"To save time, the record gives the long warm-up only to ZooKeeper's JVM, and 2 s to the others. Such a short " +
-		"run may contain no commit of paxbench's store.",
+		"```sh\n" + curveCommand + "\n```",
 	columns: loadColumns, plots: systemCurves}
 
 // systemCurves draws the rows of curveTable as a sweep's page would, with a line for each system.

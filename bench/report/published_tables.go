@@ -59,7 +59,9 @@ var mainTables = []publishedTable{
 		text:    storeWords + fullLoadWords + "The state is in memory unless a row says otherwise.",
 		columns: loadColumns, ratio: opsColumn},
 	{name: "rates", title: "How long does a write take?", first: "Rate",
-		text: storeWords + "Four clients write at the row's total rate, and latency counts from when a write was due.\n\n" +
+		text: storeWords + "Four clients write at the row's total rate, and latency counts from when a write was due. " +
+			"Each run lasts 2 s and starts soon after the fill. At a low rate the replicas " +
+			"[sort the new keys](docs/internals/cleanup.md#the-key-order-in-memory) during that time, which can raise p99.\n\n" +
 			fullLoadWords + "Those clients wait for replies instead, which limits the queue.",
 		columns: []column{p50Column, p99Column, pausesColumn}, ratio: p50Column},
 	{name: "cpu-limit", title: "What does a CPU limit cost?", first: "Cores per node, and load",

@@ -348,13 +348,12 @@ func TestPeersRows(t *testing.T) {
 	}
 }
 
-// TestCurveCommandMatchesThePlan checks that the published command has every setting of the recorded runs, except for
-// the shorter warm-up that the page mentions.
+// TestCurveCommandMatchesThePlan checks that the published command has every setting of the recorded runs.
 func TestCurveCommandMatchesThePlan(t *testing.T) {
 	all := published(t).Experiments
 	curve := all[slices.IndexFunc(all, func(e *PublishedExperiment) bool { return e.Name == curveTable.name })]
 	for _, flags := range curve.Flags {
-		for pair := range slices.Chunk(strings.Fields(strings.TrimSuffix(flags, "--warmup 2s")), 2) {
+		for pair := range slices.Chunk(strings.Fields(flags), 2) {
 			setting := regexp.MustCompile(pair[0][2:] + `[ =](\w+,)*` + pair[1] + `\b`)
 			if !setting.MatchString(curveCommand) {
 				t.Errorf("the command lacks %s", pair)
