@@ -30,10 +30,13 @@ const (
 	connsLeast   = 4 // connections that a server may have, whatever else uses the files
 )
 
-// Limits says when a server has too many connections. Further clients then wait in the kernel's queue.
+// Limits bounds what a server's connections may use.
 type Limits struct {
+	// When either of these is reached, further clients wait in the kernel's queue.
 	Conns int     // open connections
 	Files float64 // the share of openfiles.Available that is in use
+
+	BufferGrowth int64 // bytes by which the receive buffers of all open connections may grow; see receive.go
 
 	Logger *slog.Logger // gets a warning every minute while clients wait; may be nil
 }
@@ -43,6 +46,7 @@ type Server struct {
 	http     *http.Server
 	listener listener
 	limits   Limits
+	buffers  receiveBuffers
 	crowded  atomic.Bool
 	stopping atomic.Bool
 	warned   time.Time // owned by Accept
@@ -51,16 +55,19 @@ type Server struct {
 	idleSince map[net.Conn]time.Time // has all connections; the time is zero during a request
 }
 
-// Start runs h on l, with TLS if h has a TLSConfig. It sets h.ConnState and wraps h.Handler.
+// Start runs h on l, with TLS if h has a TLSConfig. It sets h.ConnState and h.ConnContext, and wraps h.Handler.
 func Start(l net.Listener, h *http.Server, limits Limits) *Server {
 	s := &Server{http: h, limits: limits, idleSince: map[net.Conn]time.Time{}}
 	s.listener = listener{l, s}
+	s.buffers = receiveBuffers{limit: limits.BufferGrowth, growth: map[net.Conn]int64{}}
+	h.ConnState = s.track
+	h.ConnContext = withConn
 	handler := h.Handler
-	h.ConnState, h.Handler = s.track, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	h.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if s.crowded.Load() || s.stopping.Load() {
 			w.Header().Set("Connection", "close")
 		}
-		handler.ServeHTTP(w, r)
+		handler.ServeHTTP(w, s.buffers.checkAfterBody(w, r))
 	})
 	if l = s.listener; h.TLSConfig != nil {
 		l = tls.NewListener(l, h.TLSConfig)
@@ -96,6 +103,7 @@ func (s *Server) track(c net.Conn, state http.ConnState) {
 		s.idleSince[c] = time.Time{}
 	default:
 		delete(s.idleSince, c)
+		s.buffers.forget(c)
 	}
 }
 
@@ -106,13 +114,18 @@ func (s *Server) closeIdle(d time.Duration) int {
 	before := time.Now().Add(-d)
 	for c, since := range s.idleSince {
 		if !since.IsZero() && since.Before(before) {
-			if t, ok := c.(*tls.Conn); ok {
-				c = t.NetConn() // an orderly close would wait for the client
-			}
-			_ = c.Close() // the server notices, and reports StateClosed
+			// An orderly close of TLS would wait for the client. The server notices, and reports StateClosed.
+			_ = withoutTLS(c).Close()
 		}
 	}
 	return len(s.idleSince)
+}
+
+func withoutTLS(c net.Conn) net.Conn {
+	if t, ok := c.(*tls.Conn); ok {
+		return t.NetConn()
+	}
+	return c
 }
 
 // listener accepts a connection only when its server has room for one.
@@ -137,14 +150,17 @@ func (l listener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if tcp, ok := c.(*net.TCPConn); ok {
 		budget.LimitUnsent(tcp)
-		c = conn{tcp}
+		c = conn{TCPConn: tcp, initialBuffer: receiveBufferSize(tcp)}
 	}
 	return c, err
 }
 
 // conn discards its backlog when it is closed after a failed write. The kernel would keep that for minutes, while no limit
 // counts the connection.
-type conn struct{ *net.TCPConn }
+type conn struct {
+	*net.TCPConn
+	initialBuffer int // the size of the receive buffer when the connection was accepted
+}
 
 func (c conn) Write(p []byte) (int, error) {
 	n, err := c.TCPConn.Write(p)

@@ -27,8 +27,13 @@ func ServeKV(addr string, node *engine.Node, own *tls.Config, m *Monitor, logger
 	if err != nil {
 		return nil, "", err
 	}
-	conns := budget.Scale(10_000, hidden.In(node).Total)
-	running := httpserver.Start(l, server, httpserver.Limits{Conns: conns, Files: 0.75, Logger: logger})
+	memory := hidden.In(node).Total
+	running := httpserver.Start(l, server, httpserver.Limits{
+		Conns:        budget.Scale(10_000, memory),
+		Files:        0.75,
+		BufferGrowth: memory / 8,
+		Logger:       logger,
+	})
 	if m != nil {
 		api.Register(m.labelled, running.Conns)
 	}

@@ -97,6 +97,33 @@ func (a *Agent) Put(w Write, status *int) (err error) {
 	return err
 }
 
+// A Burst is a number of clients that each repeat a write.
+type Burst struct {
+	Write           Write
+	Clients, Rounds int
+}
+
+// PutAll runs a burst, in which each client keeps its connection if it may. It replies with the number of requests for each
+// HTTP status, where 0 stands for no answer.
+func (*Agent) PutAll(b Burst, statuses *map[int]int) error {
+	value := b.Write.value()
+	results := make(chan int)
+	for range b.Clients {
+		go func() {
+			own := Agent{client: http.Client{Timeout: deadline, Transport: &http.Transport{}}}
+			defer own.client.CloseIdleConnections()
+			for range b.Rounds {
+				status, _, _ := own.requestOnce(http.MethodPut, "/v1/kv/"+b.Write.Key, value)
+				results <- status
+			}
+		}()
+	}
+	for range b.Clients * b.Rounds {
+		(*statuses)[<-results]++
+	}
+	return nil
+}
+
 // Scan replies with the size of the value of each key that has the prefix. It fails if a value is not what Put wrote.
 func (a *Agent) Scan(prefix string, sizes *map[string]int) error {
 	for path := "/v1/scan?prefix=" + prefix; path != ""; {

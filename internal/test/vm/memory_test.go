@@ -16,12 +16,15 @@ const (
 	// memoryLimit is what docs/operate/sizing.md asks for with a state of 8 MiB.
 	memoryLimit = "272M"
 	slowReaders = 200
-	// unboundedRelease let the socket buffers of slow readers grow beyond its memory budget.
+	// slowReaderBytesMax bounds the kernel's buffers for one slow reader. Without budget.LimitUnsent, they take over 500 KiB.
+	slowReaderBytesMax = 100 << 10
+	// unboundedRelease let the socket buffers of slow readers and of waiting uploads grow beyond its memory budget.
 	unboundedRelease = "a479e057"
 )
 
 // The unit's sandbox could hide the cgroup's limit from the node, and the kernel would then kill it without a warning.
-// This test fills the store. The node must warn, later refuse, and then still serve reads and deletions.
+// This test fills the store. The node must warn, later refuse, and then still serve reads and deletions. After a crash,
+// the unit must start it again within the same limit.
 func TestUnitRefusesBeforeMemoryLimit(t *testing.T) {
 	s := startService(t, program)
 	const size = 512 << 10
@@ -53,6 +56,12 @@ func TestUnitRefusesBeforeMemoryLimit(t *testing.T) {
 	}
 	s.run("paxbench kv delete fill-0. --cluster-id 7 --targets 127.0.0.1:7001")
 	s.checkNeverRestarted()
+
+	s.run("systemctl kill -s KILL paxbench")
+	last := fmt.Sprintf("fill-%d.", acked-1)
+	if sizes := call[map[string]int](s.guest, "Scan", last); sizes[last] != size || s.oomKills() > 0 {
+		t.Fatalf("after a crash and %d OOM kills, the node reads %v:\n%s", s.oomKills(), sizes, s.journal())
+	}
 }
 
 // Under cgroup v2, socket buffers count towards the memory limit, though the node's heap does not show them. This test
@@ -60,17 +69,45 @@ func TestUnitRefusesBeforeMemoryLimit(t *testing.T) {
 func TestUnitSurvivesSlowReaders(t *testing.T) {
 	t.Run("current", func(t *testing.T) {
 		s := startService(t, program)
-		if reading := s.stallReaders(); reading != slowReaders {
+		reading, socketBytes := s.stallReaders()
+		if reading != slowReaders {
 			t.Fatalf("only %d of %d watchers got their data:\n%s", reading, slowReaders, s.journal())
 		}
 		s.checkNeverRestarted()
+		if socketBytes > slowReaders*slowReaderBytesMax {
+			t.Errorf("the kernel holds %d KiB for each watcher", socketBytes/slowReaders>>10)
+		}
 	})
 	t.Run("control", func(t *testing.T) {
 		s := startService(t, testrelease.Build(t, unboundedRelease))
 		s.stallReaders()
-		if s.oomKills() == 0 {
-			t.Fatalf("the kernel did not kill release %s, so this test would miss its fault", unboundedRelease)
+		s.checkControlKilled()
+	})
+}
+
+// An upload that waits for the node's memory fills its socket's buffer, which earlier uploads have enlarged. This test lets
+// many clients write large values at once. The node must stay alive and take those writes.
+func TestUnitSurvivesUploads(t *testing.T) {
+	burst := Burst{Write: Write{"uploaded", 1_000_000}, Clients: 250, Rounds: 2}
+	upload := func(s service) map[int]int {
+		s.raiseTCPMemory()
+		s.run("echo 4096 16384 65536 >/proc/sys/net/ipv4/tcp_wmem") // keeps the clients' share small
+		statuses := call[map[int]int](s.guest, "PutAll", burst)
+		s.t.Logf("requests by status: %v; %d OOM kills", statuses, s.oomKills())
+		return statuses
+	}
+	t.Run("current", func(t *testing.T) {
+		s := startService(t, program)
+		statuses := upload(s)
+		s.checkNeverRestarted()
+		if statuses[http.StatusOK] < burst.Clients {
+			t.Errorf("too few writes succeeded:\n%s", s.journal())
 		}
+	})
+	t.Run("control", func(t *testing.T) {
+		s := startService(t, testrelease.Build(t, unboundedRelease))
+		upload(s)
+		s.checkControlKilled()
 	})
 }
 
@@ -117,18 +154,27 @@ func (s service) checkNeverRestarted() {
 	}
 }
 
-// stallReaders stores 8 MB, adds slow watchers of them, and writes in between. It returns how many watchers got their data.
-// It stops early if the kernel kills the node.
-func (s service) stallReaders() (reading int) {
+func (s service) checkControlKilled() {
 	s.t.Helper()
-	// The watchers would normally use the buffers of other machines. The first line gives TCP the memory that it has
-	// with 16 GiB, so that the kernel does not shrink all buffers. The second keeps the watchers' share small.
-	s.run(`echo 190000 250000 380000 >/proc/sys/net/ipv4/tcp_mem
-		echo 4096 131072 1048576 >/proc/sys/net/ipv4/tcp_rmem`)
+	if s.oomKills() == 0 {
+		s.t.Fatalf("the kernel did not kill release %s, so this test would miss its fault", unboundedRelease)
+	}
+}
+
+// raiseTCPMemory gives TCP the memory that it has with 16 GiB, so that the kernel does not shrink all buffers. The clients
+// would normally use the buffers of other machines.
+func (s service) raiseTCPMemory() { s.run("echo 190000 250000 380000 >/proc/sys/net/ipv4/tcp_mem") }
+
+// stallReaders stores 8 MB, adds slow watchers of them, and writes in between. It returns how many watchers got their data,
+// and the peak of the node's socket buffers. It stops early if the kernel kills the node.
+func (s service) stallReaders() (reading, socketBytes int) {
+	s.t.Helper()
+	s.raiseTCPMemory()
+	s.run("echo 4096 131072 1048576 >/proc/sys/net/ipv4/tcp_rmem") // keeps the watchers' share small
 	for i := range 80 {
 		check(s.t, s.put(Write{fmt.Sprint("watched-", i), 100_000}))
 	}
-	var started, peak int
+	var started int
 	for started < slowReaders && s.oomKills() == 0 {
 		for range 10 {
 			started++
@@ -136,10 +182,10 @@ func (s service) stallReaders() (reading int) {
 				reading++
 			}
 		}
-		peak = max(peak, s.counter("system.slice/memory.stat", "sock"))
+		socketBytes = max(socketBytes, s.counter("system.slice/memory.stat", "sock"))
 		check(s.t, s.put(Write{"progress", started}))
 	}
 	s.t.Logf("%d of %d watchers got data; up to %d MiB of socket buffers; %d OOM kills",
-		reading, started, peak>>20, s.oomKills())
-	return reading
+		reading, started, socketBytes>>20, s.oomKills())
+	return reading, socketBytes
 }
