@@ -36,7 +36,9 @@ type Limits struct {
 	Conns int     // open connections
 	Files float64 // the share of openfiles.Available that is in use
 
-	BufferGrowth int64 // bytes by which the receive buffers of all open connections may grow; see receive.go
+	// BufferGrowth is the number of bytes by which the receive buffers of all open connections may grow. With 0, any
+	// connection whose buffer has grown is closed. See receive.go.
+	BufferGrowth int64
 
 	Logger *slog.Logger // gets a warning every minute while clients wait; may be nil
 }

@@ -15,7 +15,7 @@ import (
 // The kernel enlarges a connection's receive buffer during a large upload, and does not shrink it afterwards. If the next
 // request on that connection waits for memory, its whole body piles up in the kernel, and cgroup v2 charges that to the
 // node. A fixed buffer would slow down distant clients, and TCP cannot take back a window that it has offered. So the
-// server limits the total growth, and closes a connection that does not fit after its response.
+// server limits the total growth, and answers with "Connection: close" if a connection would exceed the limit.
 
 // receiveBuffers counts by how much the receive buffers of a server's connections have grown.
 type receiveBuffers struct {
@@ -26,16 +26,17 @@ type receiveBuffers struct {
 	total  int64 // the sum of growth; it never exceeds limit
 }
 
-// tryKeep records a connection's growth, and reports whether it fits.
+// tryKeep records a connection's growth if it fits. Otherwise the connection stops counting, because it is about to close.
 func (b *receiveBuffers) tryKeep(c net.Conn, growth int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	total := b.total - b.growth[c] + growth
-	if total > b.limit {
+	b.total -= b.growth[c]
+	delete(b.growth, c)
+	if b.total+growth > b.limit {
 		return false
 	}
 	b.growth[c] = growth
-	b.total = total
+	b.total += growth
 	return true
 }
 
@@ -54,7 +55,8 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }
 
-// checkAfterBody returns a copy of r that checks its connection's growth once its body has been read.
+// checkAfterBody returns a copy of r that checks its connection's growth once its body has been read. The handler
+// must read the body before it writes the header. r keeps its Body, because package http inspects the type of that field.
 func (b *receiveBuffers) checkAfterBody(w http.ResponseWriter, r *http.Request) *http.Request {
 	if r.ContentLength == 0 {
 		return r
@@ -99,5 +101,5 @@ func receiveBufferSize(c *net.TCPConn) (size int) {
 	if raw, err := c.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) { size, _ = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF) })
 	}
-	return max(size, 0)
+	return size
 }

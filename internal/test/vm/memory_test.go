@@ -86,7 +86,7 @@ func TestUnitSurvivesSlowReaders(t *testing.T) {
 }
 
 // An upload that waits for the node's memory fills its socket's buffer, which earlier uploads have enlarged. This test lets
-// many clients write large values at once. The node must stay alive and take those writes.
+// many clients write large values at once. The node must stay alive, answer every request, and take most writes.
 func TestUnitSurvivesUploads(t *testing.T) {
 	burst := Burst{Write: Write{"uploaded", 1_000_000}, Clients: 250, Rounds: 2}
 	upload := func(s service) map[int]int {
@@ -100,8 +100,8 @@ func TestUnitSurvivesUploads(t *testing.T) {
 		s := startService(t, program)
 		statuses := upload(s)
 		s.checkNeverRestarted()
-		if statuses[http.StatusOK] < burst.Clients {
-			t.Errorf("too few writes succeeded:\n%s", s.journal())
+		if statuses[http.StatusOK] <= burst.Clients*burst.Rounds/2 || statuses[0] > 0 {
+			t.Errorf("too many requests failed:\n%s", s.journal())
 		}
 	})
 	t.Run("control", func(t *testing.T) {
@@ -161,7 +161,7 @@ func (s service) checkControlKilled() {
 	}
 }
 
-// raiseTCPMemory gives TCP the memory that it has with 16 GiB, so that the kernel does not shrink all buffers. The clients
+// raiseTCPMemory sets tcp_mem as on a machine with 16 GiB, so that the kernel does not shrink all buffers. The clients
 // would normally use the buffers of other machines.
 func (s service) raiseTCPMemory() { s.run("echo 190000 250000 380000 >/proc/sys/net/ipv4/tcp_mem") }
 
