@@ -46,8 +46,10 @@ func TestBufferGrowthIsLimited(t *testing.T) {
 			}
 
 			first, second, third := newClient(), newClient(), newClient()
-			if !staysOpen(first, "/grow") || !staysOpen(first, "/grow") || !staysOpen(second, "/grow") {
-				t.Fatal("a connection within the limit was closed")
+			for _, c := range []*http.Client{first, first, second} {
+				if !staysOpen(c, "/grow") {
+					t.Fatal("a connection within the limit was closed")
+				}
 			}
 			if !staysOpen(third, "/") {
 				t.Fatal("a connection whose buffer has not grown was closed")
