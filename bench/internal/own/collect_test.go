@@ -10,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -108,13 +109,15 @@ func TestCommandsOfAllGroups(t *testing.T) {
 			}
 			first := &counters.tracks[0]
 			before := max(first.slotsBefore, counters.tracks[1].slotsBefore, counters.tracks[2].slotsBefore)
-			least := first.last.Slots - before
-			chosen := counters.chosenSlots(ctx)
-			counters.end(ctx)
-			most := max(first.last.Slots, counters.tracks[1].last.Slots, counters.tracks[2].last.Slots) - before
-			if chosen < least || chosen > most {
-				t.Errorf("%d slots were chosen, want %d to %d", chosen, least, most)
-			}
+			// The groups have different leaders, so the total can exceed every node's counter until the followers catch up.
+			testcluster.Eventually(t, "the chosen slots equal those that node 1 has applied", func() bool {
+				chosen := counters.end(ctx).chosen
+				applied := first.last.Slots - before
+				if chosen < applied {
+					t.Fatalf("%d slots were chosen, but node 1 has applied %d", chosen, applied)
+				}
+				return chosen == applied
+			})
 			if err := c.Member(3).Stop(); err != nil {
 				t.Fatal(err)
 			}
