@@ -109,6 +109,13 @@ func (r *Replica) ChangeMembers(ch Change) (Outcome, error) {
 	return r.proposer.leading.beginChange(ch)
 }
 
+// ChangeEnded reports whether the next Output will report the end of a change.
+func (r controls) ChangeEnded() bool {
+	r.begin()
+	ends := func(e Event) bool { return e.Kind == EventChanged || e.Kind == EventChangeFailed }
+	return slices.ContainsFunc(r.out.Events, ends)
+}
+
 // Fixed returns the reason why the membership cannot be changed, or "" if it can. c must have its defaults applied.
 func (c Config) Fixed() string {
 	switch {

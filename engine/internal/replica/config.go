@@ -166,6 +166,7 @@ type coreControls interface {
 	SetDialState(wire.NodeID, dial.State)
 	HandOver(to wire.NodeID, reason string)
 	Retire(reason string) bool
+	ChangeEnded() bool
 	HoldChange()
 	ReleaseChange(refusal string)
 	CancelJoin(wire.NodeID) (paxos.Outcome, error)

@@ -307,6 +307,34 @@ func TestShutdownAnswersQueuedRequests(t *testing.T) {
 	}
 }
 
+// TestChangeGetsItsOwnOutcome requests two membership changes for one iteration, of which the first ends at once. The
+// second must not take over that outcome: its caller would believe that a node which does not exist has been added.
+func TestChangeGetsItsOwnOutcome(t *testing.T) {
+	f := newFixture(t, 0)
+	request := func(changes ...paxos.Change) []errorList {
+		outcomes := make([]errorList, len(changes))
+		for i, ch := range changes {
+			f.ChangeMembers(ch, func(err error) { outcomes[i] = append(outcomes[i], err) })
+		}
+		for range 20 {
+			f.Iterate(true)
+			f.run()
+		}
+		return outcomes
+	}
+	move := paxos.Change{Move: wire.Member{Node: 1, Addr: "new:1"}}
+	if got := request(move); !slices.Equal(got[0], errorList{nil}) {
+		t.Fatalf("the move ended with %v", got[0])
+	}
+	got := request(move, paxos.Change{Add: wire.Member{Node: 2, Addr: "absent:1"}})
+	if !slices.Equal(got[0], errorList{nil}) || !slices.Equal(got[1], errorList{api.ErrBusy}) {
+		t.Errorf("the repeated move ended with %v and the addition with %v, want nil and ErrBusy", got[0], got[1])
+	}
+	if got := request(move); !slices.Equal(got[0], errorList{nil}) {
+		t.Errorf("afterwards, the move ended with %v", got[0])
+	}
+}
+
 type answerFunc func(error)
 
 func (f answerFunc) Answered(a *wire.Answer, _ string) { f(request.StatusError(a.Status, 0, "")) }

@@ -50,6 +50,9 @@ func (l *Loop) change(q *changeRequest) {
 
 // beginChange passes ch to the core.
 func (l *Loop) beginChange(ch paxos.Change) (paxos.Outcome, error) {
+	if l.controls.ChangeEnded() { // the event does not name its change, so ch would get the outcome of the previous one
+		return paxos.Busy, nil
+	}
 	if l.cancelsJoin(ch) {
 		outcome, err := l.controls.CancelJoin(ch.Remove)
 		if outcome == paxos.Taken {
