@@ -83,9 +83,7 @@ func (ps *promises) catchUpWith(i int) {
 func (ps *promises) highest() (b wire.Ballot) {
 	for i := range ps.parts {
 		if p := &ps.parts[i]; p.complete {
-			for _, f := range p.frames {
-				b = max(b, mustDecode(f).Ballot)
-			}
+			b = max(b, p.ballot)
 		}
 	}
 	return b
@@ -177,6 +175,7 @@ type promiseParts struct {
 	early    []*wire.Buffer // parts that arrived out of order; one reference each
 	shared   []sharedRun    // the votes of released parts that our log lacks; one reference each
 	need     wire.Slot      // first slot that the parts have not covered
+	ballot   wire.Ballot    // highest promise in the parts before need; an election raises it during a recovery reply
 	asked    uint64         // tick of the last Prepare to this peer
 	complete bool
 	ended    bool // the sender has finished its reply; any remaining slots need a new request
@@ -221,6 +220,7 @@ func (p *promiseParts) add(m *wire.Message) (moved bool) {
 
 func (p *promiseParts) join(f *wire.Buffer, m *wire.Message) {
 	p.frames = append(p.frames, f)
+	p.ballot = max(p.ballot, m.Ballot)
 	p.complete = m.Last == ^wire.Slot(0)
 	p.ended = m.Part == m.Parts-1
 	p.need = m.Last + 1

@@ -20,7 +20,7 @@ type sharedRun struct {
 const sharedRunBytes = 24
 
 // collect adds a part of node i's promise or recovery reply, and reports whether its parts now cover more slots. The first part
-// always stays, for supplier. So does a collected part with a later promise, for highest.
+// always stays, for supplier.
 func (ps *promises) collect(m *wire.Message, i int) (moved bool) {
 	p := &ps.parts[i]
 	early := m.First > p.need
@@ -34,7 +34,7 @@ func (ps *promises) collect(m *wire.Message, i int) (moved bool) {
 	}
 	needed := slices.DeleteFunc(p.frames[firstNew:], func(f *wire.Buffer) bool {
 		part := mustDecode(f)
-		if part.Ballot != mustDecode(p.frames[0]).Ballot || !ps.share(&part, i) {
+		if !ps.share(&part, i) {
 			return false
 		}
 		f.Release()

@@ -33,7 +33,8 @@ func TestCandidateHoldsVotesOnce(t *testing.T) {
 }
 
 // TestRepliesShareVotes gives a replica without votes the same recovery reply from two peers. It must hold a repeated value
-// once, and still find that value after the first peer's reply is dropped. It must keep a part with a later promise.
+// once, and still find that value after the first peer's reply is dropped. An election raises the peers' promise during their
+// replies. The replica must remember that promise, and go on sharing the votes.
 func TestRepliesShareVotes(t *testing.T) {
 	c := newTestCluster(t, 3, Config{Seed: 1})
 	defer c.close()
@@ -69,7 +70,7 @@ func TestRepliesShareVotes(t *testing.T) {
 		}
 	}
 	copies := func() int { return int(ps.bytes()) / len(text) }
-	if copies() != 6 {
+	if copies() != 5 {
 		t.Errorf("it holds %d values of both peers", copies())
 	}
 	ps.reset(1)
