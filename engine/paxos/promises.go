@@ -168,14 +168,14 @@ func (ps *promises) mergeWithout(ignored nodeSet, ownDurable bool) (found []foun
 	return found, true
 }
 
-// promiseParts collects one peer's promise at the current ballot. The parts may arrive in any order. The promise counts
+// promiseParts collects one peer's promise or recovery reply. The parts may arrive in any order. The promise counts
 // only when it is complete, meaning that its parts cover the first requested slot and all later ones.
 type promiseParts struct {
 	frames   []*wire.Buffer // parts in slot order, except those that collect has released; one reference each
 	early    []*wire.Buffer // parts that arrived out of order; one reference each
 	shared   []sharedRun    // the votes of released parts that our log lacks; one reference each
 	need     wire.Slot      // first slot that the parts have not covered
-	ballot   wire.Ballot    // highest promise in the parts before need; an election raises it during a recovery reply
+	ballot   wire.Ballot    // highest promise in the joined parts, including released ones
 	asked    uint64         // tick of the last Prepare to this peer
 	complete bool
 	ended    bool // the sender has finished its reply; any remaining slots need a new request

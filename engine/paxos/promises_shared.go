@@ -19,8 +19,8 @@ type sharedRun struct {
 
 const sharedRunBytes = 24
 
-// collect adds a part of node i's promise or recovery reply, and reports whether its parts now cover more slots. The first part
-// always stays, for supplier.
+// collect adds a part of node i's promise or recovery reply, and reports whether its parts now cover more slots. The
+// first part always stays, for supplier.
 func (ps *promises) collect(m *wire.Message, i int) (moved bool) {
 	p := &ps.parts[i]
 	early := m.First > p.need

@@ -70,13 +70,10 @@ func TestRepliesShareVotes(t *testing.T) {
 		}
 	}
 	copies := func() int { return int(ps.bytes()) / len(text) }
-	if copies() != 5 {
-		t.Errorf("it holds %d values of both peers", copies())
-	}
+	expect(t, "values held for both peers", copies(), 4+1) // the second peer's first part always stays
 	ps.reset(1)
-	if copies() != 4 || ps.highest() != high {
-		t.Errorf("it holds %d values of the second peer, and the highest promise is %v", copies(), ps.highest())
-	}
+	expect(t, "values held for the second peer", copies(), 4)
+	expect(t, "highest promise", ps.highest(), high)
 	found, _ := ps.merge(false)
 	if len(found) != 4 {
 		t.Fatalf("it finds %d slots", len(found))
@@ -86,6 +83,34 @@ func TestRepliesShareVotes(t *testing.T) {
 			t.Errorf("the vote in slot %d is lost", i+1)
 		}
 	}
+}
+
+// TestHighestPromiseOfReplies puts a peer's highest promise into a middle part that arrives early, as when a reply and its
+// repetition interleave. A recovery must adopt that promise, but only while it has the peer's complete reply.
+func TestHighestPromiseOfReplies(t *testing.T) {
+	c := newTestCluster(t, 3, Config{Seed: 1})
+	defer c.close()
+	ps := &c.node(1).r.promises
+	ps.restart()
+	defer ps.drop()
+	deliver := func(peer int, promised wire.Ballot, first, last wire.Slot) {
+		part := wire.Message{Kind: wire.KindHealReply, Group: 1, From: ps.nodes[peer], Ballot: promised,
+			Slot: first, First: first, Last: last, Parts: 1, Incarnations: bestEffortStamp(1, 1)}
+		m := mustDecode(part.Encode(0))
+		ps.collect(&m, peer)
+		m.Frame.Release()
+	}
+	low, high := wire.NewBallot(1, 2), wire.NewBallot(2, 3)
+	const end = ^wire.Slot(0)
+	deliver(2, low, 1, end)
+	deliver(1, high, 2, 2)
+	deliver(1, low, 1, 1)
+	expect(t, "while the reply is incomplete", ps.highest(), low)
+	deliver(1, low, 3, end)
+	expect(t, "once it is complete", ps.highest(), high)
+	ps.reset(1)
+	deliver(1, low, 1, end)
+	expect(t, "after it is dropped", ps.highest(), low)
 }
 
 // TestEarlyPartsKeepToMemory gives a replica the later parts of a reply whose first part it has dropped for lack of memory.
