@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
@@ -158,4 +159,44 @@ func startAndMeet(p, first *proc) {
 	p.start(false)
 	w.net.connected(p, first)
 	w.net.heal()
+}
+
+// changeCalmly asks the leader p of the only group for a membership change, and waits until it has ended.
+func (w *world) changeCalmly(t *testing.T, p *proc, ch paxos.Change) {
+	o := w.oracles[0]
+	w.request(p, o, ch)
+	if !w.runUntil(w.now+int64(10*time.Second), func() bool { return !o.changing() }) {
+		t.Fatalf("%+v does not end: %s", ch, w.roles())
+	}
+}
+
+// TestLostLogHidesNewVoters deletes the log of a node whose snapshot is from a time when the cluster had shrunk to that
+// node. The cluster has grown again, so the advice must lead to a recovery, and not to a new cluster.
+func TestLostLogHidesNewVoters(t *testing.T) {
+	w := growableWorld(t, false)
+	o := w.oracles[0]
+	p := w.leaderOf(o)
+	for _, q := range slices.Clone(w.procs) {
+		if q != p {
+			w.changeCalmly(t, p, paxos.Change{Remove: q.id})
+		}
+	}
+	if !w.runUntil(w.now+int64(time.Minute), func() bool { return p.disk.known[0].snap > o.newest().From }) {
+		t.Fatal("the node takes no snapshot")
+	}
+	w.clientsActive = false
+	w.changeCalmly(t, p, paxos.Change{Add: w.newcomer(o.newest())})
+	w.changeCalmly(t, p, paxos.Change{Add: w.newcomer(o.newest())})
+	p.crash(false)
+	p.empty(false)
+	p.markDataLoss()
+	p.fs = &diskFS{Mem: p.disk.mem, d: p.disk, calm: true}
+	if s := engine.Examine(p.config(false)); len(s.Members) != 1 || len(o.newest().Members) != 3 {
+		t.Fatalf("the directory shows %v, and the members are %v", s.Members, o.newest())
+	}
+	p.restartLater()
+	recovered := func() bool { return p.lossState.recovered != 0 }
+	if got := w.violated(func() { w.runUntil(w.now+int64(time.Minute), recovered) }); got != "" || !recovered() {
+		t.Errorf("the node has not recovered; violation %q: %s", got, w.roles())
+	}
 }

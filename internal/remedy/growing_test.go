@@ -1,6 +1,7 @@
 package remedy
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/paxbench/paxbench/internal/base/feature"
@@ -15,5 +16,22 @@ func TestOnlyVoterInForceIsStuck(t *testing.T) {
 		if r.Has(AcceptTornTail) != want {
 			t.Errorf("with %d pending peers: %v", pending, r)
 		}
+	}
+}
+
+// A node without its log may not know that voters were added. The operator takes the first step that is possible, so a
+// recovery from them must come before the steps that lose writes.
+func TestUnseenVotersComeFirst(t *testing.T) {
+	c := example(LogGone, 1)
+	c.Whole = false
+	want := []Step{{OtherVoters, JoinAgain}, {Otherwise, RestoreCopy}, {Otherwise, Refound}}
+	if r := For(c); !slices.Equal(r.Steps, want) {
+		t.Errorf("a node that knows only itself is told: %v", r)
+	}
+	c = example(LogGone, MinMembers)
+	c.Whole = false
+	c.NeedsAll = true
+	if r := For(c); r.Has(JoinAgain) {
+		t.Errorf("a node that alone is a quorum cannot recover among more voters either, but is told: %v", r)
 	}
 }

@@ -48,7 +48,7 @@ func (c Case) steps() []Step {
 	case Empty:
 		return append([]Step{{NeverRan, Bootstrap}}, when(RanBefore, c.lostVotes(Rejoin))...)
 	case EmptyAlone:
-		return []Step{{NeverRan, Bootstrap}, {Grown, JoinAgain}, {Otherwise, FixFlags}}
+		return []Step{{NeverRan, Bootstrap}, {OtherVoters, JoinAgain}, {Otherwise, FixFlags}}
 	case LogGone:
 		return c.lostVotes(Rejoin)
 	case IdentityGone, SnapshotGone:
@@ -116,20 +116,26 @@ func (c Case) lostVotes(how Action) []Step {
 	if c.Cause == Diverged || c.Cause == WrongData { // a copy may hold the same wrong data
 		return either(Refound)
 	}
+	if c.mayHaveUnseenVoters() { // a copy could then start a second cluster, and refound would stop a healthy one
+		return []Step{{OtherVoters, JoinAgain}, {Otherwise, RestoreCopy}, {Otherwise, Refound}}
+	}
 	return append(either(RestoreCopy, Refound), c.unseenChanges()...)
 }
 
 func (c Case) replaceable() bool { return c.CanBeReplaced() && !c.FixedMembers }
 
-// unseenChanges returns the steps for membership changes that a damaged directory may no longer show.
+// mayMissChanges reports whether the directory is so damaged that it may no longer show a membership change.
+func (c Case) mayMissChanges() bool { return !c.Whole && !c.FixedMembers }
+
+// mayHaveUnseenVoters reports whether a node that seems to be the only voter may have peers from which it could recover.
+func (c Case) mayHaveUnseenVoters() bool {
+	return c.knowsOnlyItself() && c.mayMissChanges() && c.Level >= feature.Recovery
+}
+
+// unseenChanges returns the steps for a membership change that would forbid a recovery, and that the directory may not show.
 func (c Case) unseenChanges() []Step {
-	switch {
-	case c.Whole, c.FixedMembers:
-		return nil
-	case c.Level < feature.Recovery:
+	if c.mayMissChanges() && c.Level < feature.Recovery {
 		return []Step{{MembersChanged, Replace}}
-	case !c.CanRecover():
-		return []Step{{Grown, JoinAgain}}
 	}
 	return nil
 }

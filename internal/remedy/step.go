@@ -15,7 +15,7 @@ const (
 	RanBefore                 // the node has run, so its data is gone
 	PowerLoss                 // the only damage is a last write that a power loss has torn
 	NoPowerLoss               // something else has damaged the last write
-	Grown                     // the cluster has grown since bootstrap
+	OtherVoters               // the cluster has voters besides this node
 	MembersChanged            // members were added or removed since bootstrap
 	FlagsRight                // the flags match the other nodes'
 	FlagLeftOver              // --rejoin is only left from an earlier start

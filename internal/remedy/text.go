@@ -52,7 +52,7 @@ var conditionTexts = [conditions]string{
 	RanBefore:       "if it has, its data is gone, and it must not start as a new node: ",
 	PowerLoss:       "if the only damage is a last write that a power loss has torn, that write was never acknowledged: ",
 	NoPowerLoss:     "after any other cause, it may have been acknowledged: ",
-	Grown:           "if the cluster has grown since bootstrap, ",
+	OtherVoters:     "if the cluster now has other voters, ",
 	MembersChanged:  "if members were added or removed since bootstrap ('paxbench members list'), ",
 	FlagsRight:      "if the flags match the other nodes', this directory was not created for this cluster: ",
 	FlagLeftOver:    "if --rejoin is only left from an earlier start, ",
