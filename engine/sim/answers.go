@@ -65,12 +65,8 @@ func (o *oracle) checkElected(p *proc, b wire.Ballot, barrier wire.Slot) {
 	if o.w.k.Mode != paxos.ModeMulti || r.d == nil {
 		return
 	}
-	h := r.d.Memberships()
-	wasAlone := slices.ContainsFunc(o.configs, func(m wire.Membership) bool {
-		return m.Slot == h[len(h)-1].Slot && len(m.Members) == 1 && m.Has(p.id)
-	})
-	if wasAlone && p.lossState.rolledBack && p.lossState.unawareIn(o.g) {
-		o.w.leavePromises("rollbacks to when the node was alone")
+	if r.rolledBackToAlone() {
+		o.w.leavePromises(aloneAgain)
 		return
 	}
 	o.barriers[b] = barrier

@@ -305,6 +305,18 @@ func (r *replica) judgeRollback(act string) {
 	p.w.leavePromises("rollbacks without a witness in reach")
 }
 
+const aloneAgain = "rollbacks to when the node was alone"
+
+// rolledBackToAlone reports whether the replica runs on a directory from a time when it was the only voter. It then has no
+// peer to ask, so it runs a second cluster until a member stops it.
+func (r *replica) rolledBackToAlone() bool {
+	p, h := r.p, r.d.Memberships()
+	wasAlone := slices.ContainsFunc(r.o.configs, func(m wire.Membership) bool {
+		return m.Slot == h[len(h)-1].Slot && len(m.Members) == 1 && m.Has(p.id)
+	})
+	return wasAlone && p.lossState.rolledBack && p.lossState.unawareIn(r.o.g)
+}
+
 // judgeRecovery is called when the replica ends a recovery. If that was only from an unfinished write or a reboot, the
 // replica may have given up on absent members, and so on the votes that it has really lost.
 func (r *replica) judgeRecovery() {

@@ -1,9 +1,11 @@
 package sim
 
 import (
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/wire"
@@ -154,6 +156,32 @@ func TestUnattendedNodeAsksSimulatedPeers(t *testing.T) {
 		(&nemesis{w: w}).restartOnFlippedBit(followers[0])
 		if !w.runUntil(w.now+int64(time.Second), func() bool { return w.counts[want] == 1 }) {
 			t.Errorf("with %d peers down, this did not occur: %s", peersDown, want)
+		}
+	}
+}
+
+// TestOnlyCopyOfSoleVoterMayBeFenced checks when the simulator excuses a node that stops as a second cluster. A wider excuse
+// would hide a fence that stops a member which could have recovered.
+func TestOnlyCopyOfSoleVoterMayBeFenced(t *testing.T) {
+	for _, wasAlone := range []bool{true, false} {
+		w := growableWorld(t, false)
+		o := w.oracles[0]
+		p := w.leaderOf(o)
+		others := slices.DeleteFunc(slices.Clone(w.procs), func(q *proc) bool { return q == p })
+		if !wasAlone {
+			others = others[:1]
+		}
+		for _, q := range others {
+			w.changeCalmly(t, p, paxos.Change{Remove: q.id})
+		}
+		dir := p.snapshotVolume()
+		w.changeCalmly(t, p, paxos.Change{Add: w.newcomer(o.newest())})
+		p.crash(false)
+		p.returnTo(dir)
+		p.start(false)
+		violation := w.violated(func() { p.failed(engine.ErrSecondCluster) })
+		if (violation == "") != wasAlone || w.unpromised != wasAlone {
+			t.Errorf("the copy is of a sole voter: %v; violation: %q; excused: %v", wasAlone, violation, w.unpromised)
 		}
 	}
 }
