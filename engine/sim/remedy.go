@@ -209,7 +209,7 @@ func (p *proc) holds(c remedy.Condition) bool {
 	case remedy.MembersChanged:
 		return p.w.votersChanged
 	case remedy.OtherVoters:
-		// The simulator cannot give Config.JoinVia to a cluster's only initial member, which mayRecover leaves out.
+		// mayRecover is false for a cluster's only initial member, to which the simulator cannot give Config.JoinVia.
 		return len(p.w.oracles[0].newest().Members) > 1 && p.mayRecover()
 	case remedy.NeverAdded:
 		return !p.mayVote() || p.w.nemesis.over && p.groupsAsVoter() == 0 // an addition with an unknown outcome is not listed

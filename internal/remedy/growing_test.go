@@ -28,10 +28,14 @@ func TestUnseenVotersComeFirst(t *testing.T) {
 	if r := For(c); !slices.Equal(r.Steps, want) {
 		t.Errorf("a node that knows only itself is told: %v", r)
 	}
-	c = example(LogGone, MinMembers)
+}
+
+// The sizes of quorums stay when voters are added, so unseen voters are no help to a node that alone is a quorum of several.
+func TestQuorumOfOneCannotJoinAgain(t *testing.T) {
+	c := example(LogGone, MinMembers)
 	c.Whole = false
 	c.NeedsAll = true
 	if r := For(c); r.Has(JoinAgain) {
-		t.Errorf("a node that alone is a quorum cannot recover among more voters either, but is told: %v", r)
+		t.Errorf("the advice is: %v", r)
 	}
 }

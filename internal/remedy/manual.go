@@ -39,7 +39,8 @@ func commonRows() []row {
 		usual("The log is corrupt", CorruptLog),
 		usual("The store is damaged or missing", StoreDamaged),
 		usual("A file cannot be opened", NoAccess),
-		{"The log is lost, and the node alone is a quorum, as in a cluster of one", example(LogGone, 1)},
+		row{"The log is lost, and the directory shows no other voter", example(LogGone, 1)}.
+			with(func(c *Case) { c.Whole = false }),
 		usual(fmt.Sprintf("The log is lost after a membership change, below level %d", feature.Recovery), LogGone).
 			with(func(c *Case) {
 				c.Changed = true
@@ -50,6 +51,8 @@ func commonRows() []row {
 
 func rareRows() []row {
 	return []row{
+		usual("The log is lost, and --quorum lets the node alone form a quorum", LogGone).
+			with(func(c *Case) { c.NeedsAll = true }),
 		usual("The log of a read replica is lost", LogGone).with(func(c *Case) { c.ReadReplica = true }),
 		usual("The log of a removed node is lost", LogGone).with(func(c *Case) { c.Removed = true }),
 		usual("A snapshot that the log needs is lost", SnapshotGone),

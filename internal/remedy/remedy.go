@@ -116,7 +116,7 @@ func (c Case) lostVotes(how Action) []Step {
 	if c.Cause == Diverged || c.Cause == WrongData { // a copy may hold the same wrong data
 		return either(Refound)
 	}
-	if c.mayHaveUnseenVoters() { // a copy could then start a second cluster, and refound would stop a healthy one
+	if c.mayHaveUnseenVoters() { // if it has any, a copy may start a second cluster, and refound stops a healthy one
 		return []Step{{OtherVoters, JoinAgain}, {Otherwise, RestoreCopy}, {Otherwise, Refound}}
 	}
 	return append(either(RestoreCopy, Refound), c.unseenChanges()...)

@@ -81,6 +81,9 @@ func TestEveryCase(t *testing.T) {
 			forbid(r.Has(AcceptTornTail) && c.CanRecover() && cause != Stuck, "needs no vouching")
 			forbid(r.Has(StartAfterPeers) && len(c.Members) == 2 && cause != NoDonor, "would wait for ever")
 			forbid(cause == NoAccess && !slices.Equal(r.Steps, either(FixAccess)), "has lost nothing")
+			asks := func(c Condition) bool { return slices.ContainsFunc(r.Steps, func(s Step) bool { return s.If == c }) }
+			forbid(cause == Empty && !asks(RanBefore), "is not warned against a bootstrap")
+			forbid(!runs && asks(PowerLoss) && !asks(NoPowerLoss), "is not told that the write may be acknowledged")
 			for _, s := range r.Steps {
 				forbid(s.Do == AcceptTornTail && s.If != PowerLoss && s.If != CopyCurrent, "may lose an acknowledged write")
 				forbid(s.Do == Bootstrap && s.If != NeverRan, "may forget its votes")

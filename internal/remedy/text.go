@@ -49,7 +49,7 @@ func (r Remedy) Brief() (lines []string) {
 
 var conditionTexts = [conditions]string{
 	NeverRan:        "if this node has never run, ",
-	RanBefore:       "if it has, its data is gone, and it must not start as a new node: ",
+	RanBefore:       "if it has run before, its data is gone, and it must not start as a new node: ",
 	PowerLoss:       "if the only damage is a last write that a power loss has torn, that write was never acknowledged: ",
 	NoPowerLoss:     "after any other cause, it may have been acknowledged: ",
 	OtherVoters:     "if the cluster now has other voters, ",
