@@ -66,7 +66,7 @@ func (o *oracle) checkElected(p *proc, b wire.Ballot, barrier wire.Slot) {
 		return
 	}
 	if r.rolledBackToAlone() {
-		o.w.leavePromises(aloneAgain)
+		o.w.leavePromises(rollbacksToAlone)
 		return
 	}
 	o.barriers[b] = barrier

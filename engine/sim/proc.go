@@ -565,8 +565,8 @@ func (p *proc) failed(err error) {
 	} else if p.build < p.newestBuild && strings.Contains(err.Error(), "this build supports") {
 		// It was rolled back just after it had shown its support, and finds the entry before a peer refuses it.
 		p.w.counts["rolled-back builds stopped by a version"]++
-	} else if errors.Is(err, engine.ErrSecondCluster) && p.reps[0].rolledBackToAlone() {
-		p.w.leavePromises(aloneAgain) // a member has stopped it before its election
+	} else if errors.Is(err, engine.ErrSecondCluster) && p.reps[0].rolledBackToAlone() && p.w.votersChanged {
+		p.w.leavePromises(rollbacksToAlone) // a member has stopped it before its election
 	} else if !p.disk.injected {
 		p.w.fail("BUG", p.id, 0, "the node failed without a fault: %v", err)
 	}

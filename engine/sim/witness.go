@@ -305,7 +305,7 @@ func (r *replica) judgeRollback(act string) {
 	p.w.leavePromises("rollbacks without a witness in reach")
 }
 
-const aloneAgain = "rollbacks to when the node was alone"
+const rollbacksToAlone = "rollbacks to when the node was alone"
 
 // rolledBackToAlone reports whether the replica runs on a directory from a time when it was the only voter. It then has no
 // peer to ask, so it runs a second cluster until a member stops it.

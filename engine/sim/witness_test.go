@@ -160,9 +160,9 @@ func TestUnattendedNodeAsksSimulatedPeers(t *testing.T) {
 	}
 }
 
-// TestOnlyCopyOfSoleVoterMayBeFenced checks when the simulator excuses a node that stops as a second cluster. A wider excuse
+// TestExcusedFence checks when the simulator excuses a node that stops as a second cluster. A wider excuse
 // would hide a fence that stops a member which could have recovered.
-func TestOnlyCopyOfSoleVoterMayBeFenced(t *testing.T) {
+func TestExcusedFence(t *testing.T) {
 	for _, wasAlone := range []bool{true, false} {
 		w := growableWorld(t, false)
 		o := w.oracles[0]
