@@ -209,8 +209,8 @@ func (n *network) accepts(to *proc, from wire.NodeID) bool {
 	case to.joined() && (s.unaware || s.doomed || m.to != to.runID || !m.ok):
 		return n.connected(n.w.proc(from), to)
 	case s.unaware:
-		// A rolled-back node accepts the frame. An initial member that bootstrapped again rejects peers that have data.
-		return s.rolledBack
+		// A rolled-back node accepts the frame. An emptied one does so only from a peer that its handshake has admitted.
+		return s.rolledBack || m.ok && m.to == to.runID
 	}
 	return true
 }
