@@ -202,3 +202,46 @@ func TestRollbackToInvitation(t *testing.T) {
 		t.Errorf("the node has not recovered: %+v", p.reps[0].d.Status())
 	}
 }
+
+// TestEmptiedDirectoryReturns empties a voter before the cluster's UUID is confirmed, and later reverts it to that empty
+// directory. Its peers have restarted, so only their record of its first directory shows that it has lost votes.
+func TestEmptiedDirectoryReturns(t *testing.T) {
+	w := newWorld(Options{Seed: 1, Nodes: 3, Production: true, Knobs: func(k *Knobs) {
+		k.unattended = true
+		k.Changes = false
+	}})
+	t.Cleanup(w.close)
+	w.net.calm = true
+	w.start()
+	w.nemesis.over = true
+	p, peers := w.procs[0], w.procs[1:]
+	await := func(what string, done func() bool) {
+		if !w.runUntil(w.now+int64(10*time.Second), done) {
+			t.Fatalf("waited in vain until %s: %s", what, w.roles())
+		}
+	}
+	await("every node has the UUID", func() bool {
+		return !slices.ContainsFunc(w.procs, func(q *proc) bool { return q.savedIdentity().UUID == 0 })
+	})
+	p.wipe()
+	for _, q := range peers {
+		w.net.cut[p.id-1][q.id-1] = true
+	}
+	p.start(false)
+	emptied := p.snapshotVolume()
+	w.net.heal()
+	await("the node recovers", func() bool { return p.lossState.recovering != 0 })
+	for _, q := range peers {
+		w.net.disconnect(p.id, q.id)
+		await("a peer admits the node", func() bool { return w.net.connected(q, p) && w.net.connected(p, q) })
+		if q.savedIdentity().Confirmed || p.lossState.recovered != 0 {
+			t.Fatal("the UUID is confirmed or the recovery has ended, so the test shows nothing")
+		}
+	}
+	for _, q := range w.procs {
+		q.crash(false)
+		q.restartWithin(0)
+	}
+	p.returnTo(emptied)
+	await("the node has recovered", func() bool { return p.lossState.recovered != 0 })
+}

@@ -12,7 +12,8 @@ import (
 // earlier directory, which may yet come back. They tell the recovering node the start count in that record, and the node
 // continues from there. The jump at the end of the recovery (startsSkipped) then puts the new directory ahead of all others.
 //
-// Until the cluster UUID is confirmed, a node records a recovering peer at once. Builds up to 801ef620 always do.
+// A node without a cluster UUID records a recovering peer at once, because it could not tell the recovered peer from a node
+// of another cluster. Builds up to 801ef620 always do, and builds up to a479e057 do until the UUID is confirmed.
 
 // These keys hold the start count and the run ID that the sender has on record for the receiver.
 const (
@@ -30,7 +31,7 @@ func (s Start) Succeeds(other Start) bool { return compareRecoveries(s.Count, ot
 // awaitsRecovery reports whether the peer with identity s must complete its recovery before this node records it.
 func (st *state) awaitsRecovery(s transport.Standing) bool {
 	const flags = transport.Suspect | flagContinuesCount
-	return st.own.confirmed && s.Flags&flags == flags
+	return st.own.uuid != 0 && s.Flags&flags == flags
 }
 
 // forgottenStart returns the start count that the peer with identity s has on record for this node, and whether the

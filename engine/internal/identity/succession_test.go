@@ -14,10 +14,16 @@ func TestRecordOutlastsUnfinishedRecovery(t *testing.T) {
 		x.own.confirmed = true
 		x.s.Directory = 9
 		x.s.Flags |= suspect | flagContinuesCount
-	}, nil, changes{
+	}, changes{
+		"unconfirmed UUID":                        func(x *situation) { x.own.confirmed = false },
+		"neither confirmed nor known to the peer": all(peerHas(0), func(x *situation) { x.own.confirmed = false }),
+	}, changes{
 		"recovered":   peerIsNot(suspect),
 		"older build": peerIsNot(flagContinuesCount),
-		"bootstrap":   func(x *situation) { x.own.confirmed = false },
+		"no UUID": func(x *situation) {
+			x.own.confirmed = false
+			x.own.uuid = 0
+		},
 	})
 }
 
