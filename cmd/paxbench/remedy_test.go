@@ -114,6 +114,37 @@ func TestGrownClusterTornLog(t *testing.T) {
 	}
 }
 
+// TestLostLogAfterShrinking deletes the log of a node whose cluster has shrunk to that node. The advice must rest on the
+// members in its snapshot. By --peers it would be --rejoin, which the node then refuses.
+func TestLostLogAfterShrinking(t *testing.T) {
+	testlong.Only(t)
+	t.Parallel()
+	c := founders(t, 2, 2)
+	c.start(1, "--bootstrap", "--snapshot-bytes", "64KiB")
+	c.start(2, "--bootstrap")
+	c.waitLeader()
+	c.change("[1]", "remove", "2")
+	c.kill(2)
+	snapshots := map[string]bool{}
+	for l := c.load(); len(snapshots) < 3; l.goesOn(t) { // the first ones may predate the removal
+		found, _ := filepath.Glob(filepath.Join(c.dirs[1], "snap", "snap-*[0-9]"))
+		if len(found) > 0 {
+			snapshots[found[len(found)-1]] = true
+		}
+		if l.count() > 100_000 {
+			t.Fatal("the node takes no snapshots")
+		}
+	}
+	c.kill(1)
+	if err := os.RemoveAll(filepath.Join(c.dirs[1], "wal")); err != nil {
+		t.Fatal(err)
+	}
+	code, _, errs := spawn(t, c.args(1)...)
+	if code != exitRuntime || strings.Contains(errs, "--rejoin") || !strings.Contains(errs, "has other voters") {
+		t.Errorf("exit %d:\n%s", code, errs)
+	}
+}
+
 // These are the warnings that must accompany the advice to use a flag once, and each start with that flag.
 const (
 	rejoinWarning     = "remove --rejoin once the node has started: every start with it suspends the node's vote"

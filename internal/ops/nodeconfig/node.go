@@ -270,7 +270,7 @@ func Open(c NodeConfig, logger *slog.Logger, configure func(*engine.Config)) (*e
 
 // Examine returns the situation of the stopped node; see engine.Examine.
 func (c NodeConfig) Examine() engine.Situation {
-	config := engine.Config{Node: c.Node, Members: c.Peers, Join: c.Join, Dir: c.Dir}
+	config := engine.Config{Node: c.Node, Cluster: c.Cluster, Members: c.Peers, Join: c.Join, Dir: c.Dir}
 	_ = c.Settings.protocol(&config) // invalid settings leave the defaults
 	return engine.Examine(config)
 }
