@@ -7,7 +7,7 @@ import (
 )
 
 // Examine reads the data directory of a stopped node without changing it. The directory may be damaged. Config.Dir is
-// required. Node, Members and Join are used if the directory does not provide them.
+// required. Node, Cluster, Members and Join are used if the directory does not provide them.
 func Examine(c Config) Situation { return recovery.Examine(*c.settings()) }
 
 // SnapshotMembers returns the configurations stored in a snapshot.

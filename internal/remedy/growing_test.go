@@ -1,7 +1,7 @@
 package remedy
 
 import (
-	"slices"
+	"regexp"
 	"testing"
 
 	"github.com/paxbench/paxbench/internal/base/feature"
@@ -22,15 +22,17 @@ func TestOnlyVoterInForceIsStuck(t *testing.T) {
 // A node without its log may not know that voters were added. The operator takes the first step that is possible, so a
 // recovery from them must come before the steps that lose writes.
 func TestUnseenVotersComeFirst(t *testing.T) {
-	c := example(LogGone, 1)
-	c.Whole = false
-	want := []Step{{OtherVoters, JoinAgain}, {Otherwise, RestoreCopy}, {Otherwise, Refound}}
-	if r := For(c); !slices.Equal(r.Steps, want) {
-		t.Errorf("a node that knows only itself is told: %v", r)
+	want := regexp.MustCompile(`has other voters, move .* still the only voter, restore a copy .* refound`)
+	for _, cause := range []Cause{LogGone, Empty, CorruptLog, UnrepairedTail} {
+		c := example(cause, 1)
+		c.Whole = false
+		if r := For(c); !want.MatchString(r.String()) {
+			t.Errorf("cause %d: a node that knows only itself is told: %v", cause, r)
+		}
 	}
 }
 
-// The sizes of quorums stay when voters are added, so unseen voters are no help to a node that alone is a quorum of several.
+// If --quorum lets one node form a quorum, that stays so when voters are added. Unseen voters are then no help.
 func TestQuorumOfOneCannotJoinAgain(t *testing.T) {
 	c := example(LogGone, MinMembers)
 	c.Whole = false

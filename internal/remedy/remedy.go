@@ -117,7 +117,7 @@ func (c Case) lostVotes(how Action) []Step {
 		return either(Refound)
 	}
 	if c.mayHaveUnseenVoters() { // if it has any, a copy may start a second cluster, and refound stops a healthy one
-		return []Step{{OtherVoters, JoinAgain}, {Otherwise, RestoreCopy}, {Otherwise, Refound}}
+		return []Step{{OtherVoters, JoinAgain}, {Always, RestoreCopy}, {Always, Refound}}
 	}
 	return append(either(RestoreCopy, Refound), c.unseenChanges()...)
 }

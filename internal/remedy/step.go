@@ -90,10 +90,10 @@ func either(actions ...Action) (steps []Step) {
 	return steps
 }
 
-// when gives a condition to those of the steps that ask the operator for no fact.
+// when gives a condition to those of the steps that have none.
 func when(c Condition, steps []Step) []Step {
 	for i := range steps {
-		if steps[i].If == Always || steps[i].If == Otherwise {
+		if steps[i].If == Always {
 			steps[i].If = c
 		}
 	}

@@ -191,6 +191,8 @@ func (c Case) Text(a Action) string {
 		return "replace it: " + c.Replacement
 	case a == Wait && c.AllAnswer:
 		return "leave it running: all members are up, and it recovers once it reaches enough that are intact"
+	case a == RestoreCopy && c.mayHaveUnseenVoters(): // here, because the step may have a condition with a warning too
+		return "if this node is still the only voter, " + actionTexts[RestoreCopy]
 	case a == Bootstrap && c.Join:
 		return "start it once with --bootstrap as well"
 	case a == Bootstrap && c.Peers == 1:
