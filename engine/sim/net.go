@@ -205,12 +205,14 @@ func (n *network) arrive(at *packet) {
 // accepts reports whether a frame that is already in flight may reach a process that has just started, on a wiped
 // directory or as a joining node. A real frame would have been lost with the previous process's connection.
 func (n *network) accepts(to *proc, from wire.NodeID) bool {
-	switch s, m := &to.lossState, &n.handshakes[from-1][to.id-1]; {
-	case to.joined() && (s.unaware || s.doomed || m.to != to.runID || !m.ok):
+	m := &n.handshakes[from-1][to.id-1]
+	admitted := m.ok && m.to == to.runID
+	switch s := &to.lossState; {
+	case to.joined() && (s.unaware || s.doomed || !admitted):
 		return n.connected(n.w.proc(from), to)
 	case s.unaware:
 		// A rolled-back node accepts the frame. An emptied one does so only from a peer that its handshake has admitted.
-		return s.rolledBack || m.ok && m.to == to.runID
+		return s.rolledBack || admitted
 	}
 	return true
 }

@@ -160,8 +160,8 @@ func TestUnattendedNodeAsksSimulatedPeers(t *testing.T) {
 	}
 }
 
-// TestExcusedFence checks when the simulator excuses a node that stops as a second cluster. A wider excuse
-// would hide a fence that stops a member which could have recovered.
+// TestExcusedFence checks when the simulator excuses a node that stops as a second cluster. A wider excuse would hide
+// a fence that stops a member which could have recovered.
 func TestExcusedFence(t *testing.T) {
 	for _, wasAlone := range []bool{true, false} {
 		w := growableWorld(t, false)
