@@ -138,7 +138,7 @@ func (d *decision) checkPeer(peer wire.NodeID, s transport.Standing) error {
 	if err := d.continueCount(); err != nil {
 		return err
 	}
-	if d.awaitsRecovery(s) {
+	if d.awaitsRecovery(peer, s) {
 		return nil
 	}
 	if s.Flags&flagUncounted != 0 || !d.v.knows && !d.joining {

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/wire"
 )
 
 // A directory succeeds another one only when its node completes a recovery. Until then the peers keep their record of the
@@ -13,7 +14,8 @@ import (
 // continues from there. The jump at the end of the recovery (startsSkipped) then puts the new directory ahead of all others.
 //
 // A node without a cluster UUID records a recovering peer at once, because it could not tell the recovered peer from a node
-// of another cluster. Builds up to 801ef620 always do, and builds up to a479e057 do until the UUID is confirmed.
+// of another cluster. Builds up to a479e057 record it at once until the UUID is confirmed, and builds up to 801ef620 even
+// after that.
 
 // These keys hold the start count and the run ID that the sender has on record for the receiver.
 const (
@@ -29,9 +31,14 @@ func compareRecoveries(a, b uint64) int { return cmp.Compare(a/startsSkipped, b/
 func (s Start) Succeeds(other Start) bool { return compareRecoveries(s.Count, other.Count) > 0 }
 
 // awaitsRecovery reports whether the peer with identity s must complete its recovery before this node records it.
-func (st *state) awaitsRecovery(s transport.Standing) bool {
+func (st *state) awaitsRecovery(peer wire.NodeID, s transport.Standing) bool {
 	const flags = transport.Suspect | flagContinuesCount
-	return st.own.uuid != 0 && s.Flags&flags == flags
+	if s.Flags&flags != flags {
+		return false
+	}
+	// Until the UUID is confirmed, a peer without any record would pass as new if it were emptied again.
+	_, met := st.own.met[peer]
+	return st.own.confirmed || st.own.uuid != 0 && met
 }
 
 // forgottenStart returns the start count that the peer with identity s has on record for this node, and whether the

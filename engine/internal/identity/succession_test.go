@@ -20,6 +20,10 @@ func TestRecordOutlastsUnfinishedRecovery(t *testing.T) {
 	}, changes{
 		"recovered":   peerIsNot(suspect),
 		"older build": peerIsNot(flagContinuesCount),
+		"unconfirmed UUID, and never met": func(x *situation) {
+			x.own.confirmed = false
+			x.own.met = nil
+		},
 		"no UUID": func(x *situation) {
 			x.own.confirmed = false
 			x.own.uuid = 0
