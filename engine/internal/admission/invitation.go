@@ -24,7 +24,8 @@ func (a *Controller) Invite(peer wire.NodeID, directory uint64) {
 }
 
 // whenCurrent calls fn once the published members include each change that was chosen before the call, in every group
-// that this node leads or is a member of. If the leader of such a group does not confirm that, fn is not called.
+// that this node leads, votes in or is a read replica of. If the leader of such a group does not confirm that, fn is not
+// called.
 func (a *Controller) whenCurrent(fn func()) {
 	var current atomic.Int32
 	done := func() {
@@ -35,7 +36,10 @@ func (a *Controller) whenCurrent(fn func()) {
 	for _, g := range a.groups {
 		// A leader that is being removed is no member. A node that was removed while it was down still finds itself in
 		// its last configuration, but gets no more reads confirmed.
-		if a.leads(g) || g.Members().Newest().Has(a.c.Node) && !g.Removed() && !a.ledByOldBuild(g) {
+		newest := g.Members().Newest()
+		member := newest.Has(a.c.Node) || newest.HasReadReplica(a.c.Node)
+		confirmable := member && !g.Removed() && !a.ledByOldBuild(g)
+		if a.leads(g) || confirmable {
 			g.ReadBarrier(done)
 		} else {
 			done()

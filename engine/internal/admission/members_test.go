@@ -60,17 +60,19 @@ func TestOnlyAnInvitationAdmits(t *testing.T) {
 	}
 }
 
-// TestInvitationNeedsEveryOwnGroup checks that no peer is invited if a group that this node leads or votes in cannot
+// TestInvitationNeedsEveryOwnGroup checks that no peer is invited if a group that this node leads or belongs to cannot
 // confirm its members. That group may have made the peer a voter. The node must not wait for a leader that can never
 // confirm them.
 func TestInvitationNeedsEveryOwnGroup(t *testing.T) {
 	for _, c := range []struct {
 		leader, member              wire.NodeID
 		oldLeader, removed, invites bool
+		readReplica                 bool
 	}{
 		{leader: 9, member: 9, invites: true},
 		{leader: 1, member: 9},
 		{leader: 9, member: 1},
+		{leader: 9, member: 9, readReplica: true},
 		{leader: 0, member: 1},
 		{leader: 9, member: 1, oldLeader: true, invites: true},
 		{leader: 9, member: 1, removed: true, invites: true},
@@ -80,6 +82,9 @@ func TestInvitationNeedsEveryOwnGroup(t *testing.T) {
 		f.g.leader = 1
 		f.g.members.Senders = []wire.NodeID{1, 4}
 		*f.h = fakeGroup{cutOff: true, leader: c.leader, removed: c.removed, members: membersOf(c.member)}
+		if c.readReplica {
+			f.h.members.Newest().ReadReplicas = []wire.Member{{Node: 1}}
+		}
 		f.Invite(4, 7)
 		if (len(f.sent) > 0) != c.invites {
 			t.Errorf("%+v: sent %v", c, f.sent)
