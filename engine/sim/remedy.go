@@ -253,6 +253,10 @@ func (p *proc) take(a remedy.Action, r remedy.Remedy) bool {
 			p.giveUp(r) // it was removed, and a node with a new ID is another node
 			break
 		}
+		if members, joins := p.peers(); len(members) == 1 && !joins {
+			p.giveUp(r) // it needs Config.JoinVia, and would otherwise bootstrap a second cluster
+			break
+		}
 		if p.mayVote() && (!w.k.Standing || w.upgrading()) {
 			return false // its damaged log has forgotten a promotion, and without the handshake it would vote as a new node
 		}
