@@ -162,8 +162,11 @@ func (b *Registry) IdentityFor(peer wire.NodeID, asker transport.Standing) trans
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	v := b.view(peer)
-	if peer != b.node && v.described && !b.refusesOlderBuilds(v.stored) {
-		// An older build records the count that it is shown, and would take the same count after a crash for a rollback.
+	// An older build records the count that it is shown, and would take the same count after a crash for a rollback. An
+	// empty initial member risks that needless recovery, because it may have been rolled back to before its first vote.
+	emptyMember := b.empty && !b.joining
+	mayMeetOlderBuild := v.described && !b.refusesOlderBuilds(v.stored)
+	if peer != b.node && mayMeetOlderBuild && !emptyMember {
 		b.apply(v, (*decision).judged)
 	}
 	return b.identity(v, asker)

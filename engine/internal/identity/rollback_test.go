@@ -96,6 +96,26 @@ func TestWhenStartIsCounted(t *testing.T) {
 	}
 }
 
+// TestRestartsDoNotHideEmptyCopy rolls a voter back to before its first vote. A peer polls it, and it crashes before it
+// hears a verdict. If that start counted, the next one would pass the count that the peers remember.
+func TestRestartsDoNotHideEmptyCopy(t *testing.T) {
+	w := newTestNet(t)
+	restart := func(c *Config) {
+		from(NoOrigin)(c)
+		c.Loading = true
+	}
+	a := w.start("a", 1, nil, from(NoOrigin))
+	for range 2 {
+		a = w.start("a", 1, a.disk, restart)
+		a.sees(1, 2, 3)
+		a.Started()
+		a.IdentityFor(2, transport.Standing{})
+	}
+	if saved, err := ReadSaved(a.disk, "data/standing"); err != nil || saved.Count != 1 {
+		t.Errorf("start count %d, %v", saved.Count, err)
+	}
+}
+
 // TestFailedSaveDoesNotHideRollback tells a node that it runs on an older copy just when it cannot save that. It must
 // not act as if it were recovering, and must not vote with a lagging peer once the disk works again.
 func TestFailedSaveDoesNotHideRollback(t *testing.T) {
