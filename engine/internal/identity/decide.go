@@ -141,8 +141,11 @@ func (d *decision) checkPeer(peer wire.NodeID, s transport.Standing) error {
 	if d.awaitsRecovery(peer, s) {
 		return nil
 	}
-	if s.Flags&flagUncounted != 0 || !d.v.knows && !d.joining {
-		return nil // too early to record the peer; Review does so once it is a member and has saved its start count
+	if !d.v.knows && !d.joining {
+		return nil // Review records the peer once it is a member
+	}
+	if s.Flags&flagUncounted != 0 {
+		return d.meetUncounted(peer, s)
 	}
 	m, adopt := meeting{s.Directory, s.Starts, s.Life}, d.adoptsUUID(s)
 	if d.own.met[peer] == m && !adopt {

@@ -162,8 +162,8 @@ func (b *Registry) IdentityFor(peer wire.NodeID, asker transport.Standing) trans
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	v := b.view(peer)
-	// An older build records the count that it is shown, and would take the same count after a crash for a rollback. An
-	// empty initial member risks that needless recovery, because it may have been rolled back to before its first vote.
+	// An older build records the count that it is shown, and would take the same count after a crash for a rollback. So count
+	// the start now, except on an empty initial member: it may have been rolled back, and counting would hide that.
 	emptyMember := b.empty && !b.joining
 	mayMeetOlderBuild := v.described && !b.refusesOlderBuilds(v.stored)
 	if peer != b.node && mayMeetOlderBuild && !emptyMember {

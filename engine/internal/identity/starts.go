@@ -1,5 +1,10 @@
 package identity
 
+import (
+	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/wire"
+)
+
 // startsSkipped is added to the start count when a node completes recovery. Otherwise a peer that was down in the
 // meantime could remember a higher count than the restored copy has, and would send the node into recovery again.
 const startsSkipped = 1 << 20
@@ -53,4 +58,13 @@ func (d *decision) retryStart() {
 	if d.confirmCopy(); !d.copied { // normally a handshake confirms a copy, but a node without peers has none
 		d.countStart()
 	}
+}
+
+// meetUncounted handles a peer that has yet to save the start count that it shows. Review records that count later. An empty
+// peer may vote before then, so its directory is recorded now. Otherwise it would pass as new if it were wiped.
+func (d *decision) meetUncounted(peer wire.NodeID, s transport.Standing) error {
+	if _, met := d.own.met[peer]; met || hasData(s) {
+		return nil
+	}
+	return d.put(func(r *record) { r.meet(peer, meeting{s.Directory, s.Starts - 1, s.Life}) })
 }

@@ -38,3 +38,17 @@ func TestStartCountJumpsAfterFullDisk(t *testing.T) {
 		}
 	}
 }
+
+// TestEmptyUncountedPeerIsRecorded checks that a peer's first directory is on record before it can vote. The record must not
+// hold a count that the peer has yet to save, or its next start would look like a rollback.
+func TestEmptyUncountedPeerIsRecorded(t *testing.T) {
+	recorded := func(x *situation) bool {
+		return x.decide().own.met[2] == meeting{x.s.Directory, x.s.Starts - 1, x.s.Life}
+	}
+	neverMet := func(x *situation) { x.own.met = nil }
+	vary(t, "recorded", recorded, all(neverMet, peerIs(empty|flagUncounted)), nil, changes{
+		"has data":  peerIsNot(empty),
+		"no member": fromNonMember,
+		"met":       func(x *situation) { x.own.meet(2, meeting{x.s.Directory, 1, 77}) },
+	})
+}
