@@ -34,11 +34,11 @@ func (a *Controller) whenCurrent(fn func()) {
 		}
 	}
 	for _, g := range a.groups {
+		newest := g.Members().Newest()
+		belongs := newest.Has(a.c.Node) || newest.HasReadReplica(a.c.Node)
 		// A leader that is being removed is no member. A node that was removed while it was down still finds itself in
 		// its last configuration, but gets no more reads confirmed.
-		newest := g.Members().Newest()
-		member := newest.Has(a.c.Node) || newest.HasReadReplica(a.c.Node)
-		confirmable := member && !g.Removed() && !a.ledByOldBuild(g)
+		confirmable := belongs && !g.Removed() && !a.ledByOldBuild(g)
 		if a.leads(g) || confirmable {
 			g.ReadBarrier(done)
 		} else {
