@@ -156,13 +156,14 @@ func (h groupHost) Joining(id wire.NodeID) bool { return h.g.node.sponsor.Waits(
 
 // The node's identity.
 
-func (h groupHost) EntryLevel() int     { return h.g.node.admission.EntryLevel() }
-func (h groupHost) NewlyInvited() bool  { return h.g.node.admission.NewlyInvited() }
-func (h groupHost) MayRollBack() bool   { return h.g.node.admission.MayRollBack() }
-func (h groupHost) Voted()              { h.g.node.admission.Voted() }
-func (h groupHost) Outdated(why string) { h.g.node.admission.Outdated(why) }
-func (h groupHost) NeedsPeers() bool    { return h.g.node.admission.NeedsPeers() }
-func (h groupHost) AnyRecovering() bool { return h.g.node.admission.State() == admission.VotesLost }
+func (h groupHost) EntryLevel() int       { return h.g.node.admission.EntryLevel() }
+func (h groupHost) AwaitsClearance() bool { return h.g.node.admission.AwaitsClearance() }
+func (h groupHost) NewlyInvited() bool    { return h.g.node.admission.NewlyInvited() }
+func (h groupHost) MayRollBack() bool     { return h.g.node.admission.MayRollBack() }
+func (h groupHost) Voted()                { h.g.node.admission.Voted() }
+func (h groupHost) Outdated(why string)   { h.g.node.admission.Outdated(why) }
+func (h groupHost) NeedsPeers() bool      { return h.g.node.admission.NeedsPeers() }
+func (h groupHost) AnyRecovering() bool   { return h.g.node.admission.State() == admission.VotesLost }
 
 func (h groupHost) Recovering(on bool) {
 	if on {

@@ -54,12 +54,16 @@ type startupCheck struct {
 	asked  uint64 // tick of the last request
 
 	connectTicks uint64 // see SetConnectTicks
+	reachable    uint64 // tick from which the peers could answer; see HoldStartupCheck
 }
 
 func (c *startupCheck) waiting() bool { return c.until != 0 }
 
 // SetConnectTicks tells a new replica how long the transport may need to connect to a peer that is running.
 func (r controls) SetConnectTicks(ticks uint64) { r.recovery.startup.connectTicks = ticks }
+
+// HoldStartupCheck tells the replica that its own node does not admit its peers yet. Their time to answer begins again.
+func (r controls) HoldStartupCheck() { r.recovery.startup.reachable = r.recovery.now }
 
 // connectedWaits lengthens the wait for a peer that is evidently running. It replies over a connection of its own, and may
 // first have to notice that its connection to our previous process is dead.
@@ -107,14 +111,14 @@ func (rc *recovery) expectsWitness() bool {
 		return false
 	}
 	for i := range rc.peers {
-		if silent.has(i) && rc.now < rc.startup.ticksFor(rc.peers[i].link.dialed) {
+		if silent.has(i) && rc.now-rc.startup.reachable < rc.startup.ticksFor(rc.peers[i].link.dialed) {
 			return true
 		}
 	}
 	return false
 }
 
-// ticksFor returns how long after the start a peer in the given state may still answer.
+// ticksFor returns how long a peer in the given state may take to answer.
 func (c *startupCheck) ticksFor(s dial.State) uint64 {
 	switch s {
 	case dial.Refused:

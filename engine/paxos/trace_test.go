@@ -43,6 +43,7 @@ import (
 //	replies node=I send=B hold=B     the same for the promises and recovery replies that it sends and collects
 //	gone node=I peer=J               tell node I that J's process has exited
 //	dialed node=I peer=J is=STATE    tell node I that its connection to J is unknown, connected, failed or refused
+//	held node=I                      tell node I that its own handshake keeps its peers out
 //	hang node=I [query]              make node I's state machine hang, in its next slot or at once in a query
 //	resume node=I                    undo hang
 //	rests up=(I,...)                 print which nodes may quiesce while these nodes are up
@@ -251,6 +252,8 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 	case "dialed":
 		state := name(d, "is", []string{"unknown", "connected", "failed", "refused"})
 		hidden.In(nd.r).SetDialState(wire.NodeID(arg("peer", 0)), dial.State(state))
+	case "held":
+		hidden.In(nd.r).HoldStartupCheck()
 	case "gone":
 		nd.r.PeerGone(wire.NodeID(arg("peer", 0)))
 		tr.c.collect(nd)

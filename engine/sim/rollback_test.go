@@ -245,3 +245,40 @@ func TestEmptiedDirectoryReturns(t *testing.T) {
 	p.returnTo(emptied)
 	await("the node has recovered", func() bool { return p.lossState.recovered != 0 })
 }
+
+// TestWitnessOutlastsAbsentMember reverts a voter to the empty directory of its first start, while the third member has yet
+// to start. The voter admits no peer until then, which takes longer than it would wait for its witness.
+func TestWitnessOutlastsAbsentMember(t *testing.T) {
+	w := newWorld(Options{Seed: 1, Nodes: 3, Production: true, Knobs: func(k *Knobs) {
+		k.unattended = false
+		k.Changes = false
+	}})
+	t.Cleanup(w.close)
+	w.net.calm = true
+	p, witness, late := w.procs[0], w.procs[1], w.procs[2]
+	for _, q := range w.procs {
+		for _, other := range w.procs {
+			w.net.cut[q.id-1][other.id-1] = q != other
+		}
+	}
+	w.start()
+	w.nemesis.over = true
+	empty := p.snapshotVolume()
+	p.earlier = append(p.earlier, empty) // so that the simulator records the witnesses
+	late.crash(false)
+	late.runID++ // cancel any pending restart
+	w.net.heal()
+	w.runUntil(w.now+int64(5*time.Second), nil)
+	if witness.reps[0].applied == 0 {
+		t.Fatalf("two nodes have chosen nothing: %s", w.roles())
+	}
+	p.crash(false)
+	p.returnTo(empty)
+	w.runUntil(w.now+int64(10*time.Second), nil)
+	late.start(false)
+	recovers := func() bool { return p.lossState.recovering != 0 }
+	violation := w.violated(func() { w.runUntil(w.now+int64(10*time.Second), recovers) })
+	if violation != "" || !recovers() {
+		t.Errorf("the node does not recover; violation %q: %s", violation, w.roles())
+	}
+}

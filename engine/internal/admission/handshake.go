@@ -110,3 +110,6 @@ func (a *Controller) Refounded(uuid uint64) error {
 	}
 	return a.registry.Refounded(uuid)
 }
+
+// AwaitsClearance reports whether this node is empty, and does not admit the peers with data yet.
+func (a *Controller) AwaitsClearance() bool { return a.registry != nil && a.registry.AwaitsClearance() }

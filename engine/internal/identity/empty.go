@@ -17,6 +17,18 @@ func (b *Registry) Unverified() bool {
 	return b.unverified()
 }
 
+// AwaitsClearance reports whether this node is unverified, and has heard of a peer with data, which it does not admit
+// meanwhile. It takes no lock once the node is verified.
+func (b *Registry) AwaitsClearance() bool {
+	if b.verified.Load() {
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.verified.Store(!b.unverified())
+	return b.unverified() && b.heardAny(hasData)
+}
+
 func (st *state) unverified() bool {
 	return st.empty && !st.recovering && !st.own.cleared && !st.joining
 }

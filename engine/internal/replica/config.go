@@ -93,6 +93,9 @@ type Cluster interface {
 	MayRollBack() bool
 	// NewlyInvited returns the argument for paxos.Replica.SetNewlyInvited.
 	NewlyInvited() bool
+	// AwaitsClearance reports whether the node is empty, and does not admit the peers with data yet. It is called in every
+	// iteration.
+	AwaitsClearance() bool
 	// NextUUID returns the cluster UUID entry that a leader should propose now. The number is 0 if there is none.
 	NextUUID() (number uint64, step wire.FoundingStep)
 }
@@ -164,6 +167,7 @@ const SnapshotRetryTicks = 50
 type coreControls interface {
 	SetDisplaced(wire.NodeID)
 	SetDialState(wire.NodeID, dial.State)
+	HoldStartupCheck()
 	HandOver(to wire.NodeID, reason string)
 	Retire(reason string) bool
 	ChangeEnded() bool

@@ -10,6 +10,9 @@ import (
 // noteLinks tells the core the state of the links.
 func (l *Loop) noteLinks() {
 	l.controls.SetDisplaced(l.cluster.Displaced())
+	if l.cluster.AwaitsClearance() {
+		l.controls.HoldStartupCheck()
+	}
 	l.core.Links(func(peer wire.NodeID) paxos.Link {
 		l.controls.SetDialState(peer, l.host.DialState(peer))
 		s := l.host.Link(peer, l.now)

@@ -63,6 +63,7 @@ func (stub) Degraded(wire.NodeID) bool                   { return false }
 func (stub) HandedOver(wire.NodeID, string)              {}
 func (stub) Voted()                                      {}
 func (stub) Recovering(bool)                             {}
+func (stub) AwaitsClearance() bool                       { return false }
 func (stub) NewlyInvited() bool                          { return false }
 func (stub) MayRollBack() bool                           { return false }
 func (stub) EntryLevel() int                             { return 0 }
