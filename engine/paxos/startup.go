@@ -62,7 +62,7 @@ func (c *startupCheck) waiting() bool { return c.until != 0 }
 // SetConnectTicks tells a new replica how long the transport may need to connect to a peer that is running.
 func (r controls) SetConnectTicks(ticks uint64) { r.recovery.startup.connectTicks = ticks }
 
-// HoldStartupCheck tells the replica that its own node does not admit its peers yet. Their time to answer begins again.
+// HoldStartupCheck tells the replica that its own node does not admit its peers yet. It restarts their deadline.
 func (r controls) HoldStartupCheck() { r.recovery.startup.reachable = r.recovery.now }
 
 // connectedWaits lengthens the wait for a peer that is evidently running. It replies over a connection of its own, and may

@@ -17,8 +17,8 @@ func (b *Registry) Unverified() bool {
 	return b.unverified()
 }
 
-// AwaitsClearance reports whether this node is unverified, and has heard of a peer with data, which it does not admit
-// meanwhile. It takes no lock once the node is verified.
+// AwaitsClearance reports whether this node admits no peer, because it is unverified and knows that the cluster has data (see
+// mayBeLate). It takes no lock once the node is verified.
 func (b *Registry) AwaitsClearance() bool {
 	if b.verified.Load() {
 		return false
@@ -26,7 +26,7 @@ func (b *Registry) AwaitsClearance() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.verified.Store(!b.unverified())
-	return b.unverified() && b.heardAny(hasData)
+	return b.unverified() && b.knowsOfData(b.initialMembers != nil)
 }
 
 func (st *state) unverified() bool {

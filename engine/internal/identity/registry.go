@@ -68,7 +68,7 @@ type Registry struct {
 	again        map[wire.NodeID]bool // the peers whose identity Review must check again
 	changing     map[wire.NodeID]bool // whether each peer's last accepted identity is expected to change
 	invited      atomic.Bool          // caches that this node needs no invitation to join, or already has one
-	verified     atomic.Bool          // caches that Unverified is false
+	verified     atomic.Bool          // Unverified has been false
 	newlyInvited atomic.Bool          // see NewlyInvited
 
 	learned  record // the UUID and its confirmation as read from the log, until they are saved

@@ -63,7 +63,9 @@ func (d *decision) retryStart() {
 // meetUncounted handles a peer that has yet to save the start count that it shows. Review records that count later. An empty
 // peer may vote before then, so its directory is recorded now. Otherwise it would pass as new if it were wiped.
 func (d *decision) meetUncounted(peer wire.NodeID, s transport.Standing) error {
-	if _, met := d.own.met[peer]; met || hasData(s) {
+	_, met := d.own.met[peer]
+	unsaved := s.Starts <= 1 // the peer's disk has been full since its first start, so its directory ID may change
+	if met || hasData(s) || unsaved {
 		return nil
 	}
 	return d.put(func(r *record) { r.meet(peer, meeting{s.Directory, s.Starts - 1, s.Life}) })

@@ -4,7 +4,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/wire"
 )
 
 // TestStartCountJumpsAfterFullDisk recovers a node whose identity could not record the start of that recovery. Its start
@@ -47,8 +49,21 @@ func TestEmptyUncountedPeerIsRecorded(t *testing.T) {
 	}
 	neverMet := func(x *situation) { x.own.met = nil }
 	vary(t, "recorded", recorded, all(neverMet, peerIs(empty|flagUncounted)), nil, changes{
-		"has data":  peerIsNot(empty),
-		"no member": fromNonMember,
-		"met":       func(x *situation) { x.own.meet(2, meeting{x.s.Directory, 1, 77}) },
+		"has data":    peerIsNot(empty),
+		"first start": func(x *situation) { x.s.Starts = 1 },
+		"no member":   fromNonMember,
+		"met":         func(x *situation) { x.own.meet(2, meeting{x.s.Directory, 1, 77}) },
 	})
+}
+
+// TestLeftoverNodeDoesNotHoldStart checks when an empty node's startup check is held. Beside a node of an earlier bootstrap
+// the node is never cleared, so it would stay passive for ever.
+func TestLeftoverNodeDoesNotHoldStart(t *testing.T) {
+	for flags, want := range map[transport.Flags]bool{0: true, forgotten: false, empty: false} {
+		b := Registry{state: state{empty: true, heard: map[wire.NodeID]transport.Standing{2: answerOf(2, flags)}}}
+		b.own.uuid = ownUUID
+		if got := b.AwaitsClearance(); got != want {
+			t.Errorf("beside a peer with the flags %b, held: %v", flags, got)
+		}
+	}
 }

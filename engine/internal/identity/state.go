@@ -1,8 +1,6 @@
 package identity
 
 import (
-	"maps"
-	"slices"
 	"strconv"
 
 	"github.com/paxbench/paxbench/engine/transport"
@@ -139,7 +137,12 @@ func (st *state) checkHistory(v view, s transport.Standing) transport.Flags {
 
 // heardAny reports whether f holds for the identity of any peer.
 func (st *state) heardAny(f func(transport.Standing) bool) bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(st.heard)), f)
+	for _, s := range st.heard {
+		if f(s) {
+			return true
+		}
+	}
+	return false
 }
 
 // hasData reports whether a peer has voted or learned a value. A recovering peer counts too: it may have lost votes,
