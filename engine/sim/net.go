@@ -207,8 +207,10 @@ func (n *network) arrive(at *packet) {
 func (n *network) accepts(to *proc, from wire.NodeID) bool {
 	m := &n.handshakes[from-1][to.id-1]
 	admitted := m.ok && m.to == to.runID
-	switch s := &to.lossState; {
-	case to.joined() && (s.unaware || s.doomed || !admitted):
+	s := &to.lossState
+	needsHandshake := s.unaware || s.doomed || !admitted
+	switch {
+	case to.joined() && needsHandshake:
 		return n.connected(n.w.proc(from), to)
 	case s.unaware:
 		// A rolled-back node accepts the frame. An emptied one does so only from a peer that its handshake has admitted.
