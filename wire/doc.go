@@ -94,11 +94,13 @@
 //	51 Present       round            -; slot 0
 //	52 Speed         0                a report and its padding; ballot, slot and chosen 0
 //	53 Capacity      0                bytes i64 | asks u8 | pauses u8; ballot, slot and chosen 0
+//	54 InviteCheck   directory ID     -; ballot and chosen 0; slot = the ID of the node to invite
+//	55 InviteCheckAck                 as InviteCheck
 //
 // Kinds 27 to 31 are sent only to a peer that has announced them in the handshake. Older builds do not support them.
 // Over a transport without a handshake, a SnapAck of slot 0 announces kinds 30 and 31. Kinds 48 to 51 are sent from
 // level 3 on. The table in legacy.go shows what takes the place of kinds 48 to 50 below that. Kind 52 is sent only to
-// a peer whose descriptor has the key "speed", and kind 53 from level 4 on.
+// a peer whose descriptor has the key "speed", kind 53 from level 4 on, and kinds 54 and 55 from level 6 on.
 //
 // Votes are concatenated in strictly ascending slot order, and lie between the part's first and last slot:
 //

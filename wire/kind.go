@@ -73,6 +73,12 @@ const KindSpeed Kind = 52
 // KindCapacity is a frame between nodes that are short of memory or disk space. It is sent from level 4 on.
 const KindCapacity Kind = 53
 
+// Frames between a leader that wants to invite a node and the leaders of other groups. They are sent from level 6 on.
+const (
+	KindInviteCheck Kind = 54 + iota
+	KindInviteCheckAck
+)
+
 // descriptorMax limits the text of a Descriptor message, in bytes.
 const descriptorMax = 8 << 10
 
@@ -135,6 +141,9 @@ var kinds = [kindRecEnd]kindInfo{
 	KindPresent:      {"Present", MessageSize, MessageSize, false},
 	KindSpeed:        {"Speed", MessageSize + 1, MessageSize + SnapChunkBytes, false},
 	KindCapacity:     {"Capacity", MessageSize + 1, MessageSize + descriptorMax, false},
+
+	KindInviteCheck:    {"InviteCheck", MessageSize, MessageSize, false},
+	KindInviteCheckAck: {"InviteCheckAck", MessageSize, MessageSize, false},
 
 	KindHello:      {"Hello", controlSize, controlSize + HelloBytesMax, false},
 	KindWelcome:    {"Welcome", controlSize, controlSize + ControlBytesMax, false},

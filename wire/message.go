@@ -61,6 +61,9 @@ const pieceTail = 16
 //   - Receipt echoes the mark in Slot, or has 0 there if it only reports that data is arriving. Round counts the frames
 //     that have lost a piece.
 //   - Invite lets a joining node take part on the data directory whose ID is Round. Chosen is the sender's applied slot.
+//   - InviteCheck asks the leader of Group to confirm that the node whose ID is Slot has no vote there. Round is the
+//     Round of the Invite that depends on the answer.
+//   - InviteCheckAck confirms that for all groups from the requested one up to Group. It echoes Slot and Round.
 //   - Descriptor carries, in Data, the sender's settings and levels as text, over a transport without a handshake.
 //   - Hashes carries, in Data, recent hashes of the sender's replica; see AppendHashes.
 //   - Present answers the Heartbeat of Ballot and Round from a replica that may not vote. It only shows that the
@@ -84,7 +87,7 @@ type Message struct {
 	Promised Ballot // Reject
 	Count    uint32 // Accepted, Chosen, FastAccepted, FastChosen
 	Tag      uint64 // FastAccepted, FastChosen: Batch.Tag of the first slot; each later slot adds 1
-	Round    uint64 // Heartbeat, HeartbeatAck, Back, Seen, ReadIndex, ReadIndexAck, Receipt, Invite, Present
+	Round    uint64 // Heartbeat, HeartbeatAck, Back, Seen, ReadIndex, ReadIndexAck, Receipt, Present, the Invite kinds
 	Stamp    uint64 // Heartbeat, HeartbeatAck: timestamp in nanoseconds, with an arbitrary origin
 	Span     uint64 // Heartbeat, HeartbeatAck, Lease: lease duration in nanoseconds, or 0 for no lease; also Piece
 	Chain    uint32 // Heartbeat, HeartbeatAck
@@ -162,7 +165,7 @@ func (m *Message) decodeWord(word uint64) error {
 		m.Count = uint32(min(word, 1<<32-1)) // a clamped count is still far above the limit, so check rejects it
 		return nil
 	case KindHeartbeat, KindHeartbeatAck, KindBack, KindSeen, KindSum, KindReadIndex, KindReadIndexAck, KindReceipt,
-		KindInvite, KindPresent:
+		KindInvite, KindPresent, KindInviteCheck, KindInviteCheckAck:
 		m.Round = word
 		return nil
 	case KindFetch:
@@ -278,6 +281,8 @@ func (m *Message) check() error {
 			(h.Kind == KindPropose || h.Kind == KindReply || h.Kind == KindAdmin || h.Kind == KindAdminReply)
 	case KindBack, KindReadIndex, KindInvite:
 		ok = m.Ballot == 0 && m.Slot == 0
+	case KindInviteCheck, KindInviteCheckAck:
+		ok = m.Ballot == 0 && m.Chosen == 0 && m.Slot != 0 && Slot(NodeID(m.Slot)) == m.Slot
 	case KindPresent:
 		ok = m.Ballot != 0 && m.Slot == 0
 	case KindHeld:
@@ -323,7 +328,7 @@ func (m *Message) word() uint64 {
 	case KindAccepted, KindChosen, KindFastAccepted, KindFastChosen:
 		return uint64(m.Count)
 	case KindHeartbeat, KindHeartbeatAck, KindBack, KindSeen, KindSum, KindReadIndex, KindReadIndexAck, KindReceipt,
-		KindInvite, KindPresent:
+		KindInvite, KindPresent, KindInviteCheck, KindInviteCheckAck:
 		return m.Round
 	case KindFetch:
 		return uint64(m.Until)

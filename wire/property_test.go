@@ -186,6 +186,8 @@ func genMessage(t *rapid.T) Message {
 		m = Message{Kind: m.Kind, Group: m.Group, From: m.From, Data: AppendHashes(nil, []Hash{h})}
 	case KindBack, KindReadIndex, KindInvite:
 		m.Ballot, m.Slot, m.Round = 0, 0, rapid.Uint64().Draw(t, "round")
+	case KindInviteCheck, KindInviteCheckAck:
+		m = Message{Kind: m.Kind, Group: m.Group, From: m.From, Slot: Slot(m.From), Round: rapid.Uint64().Draw(t, "round")}
 	case KindPresent:
 		m.Slot, m.Round = 0, rapid.Uint64().Draw(t, "round")
 	case KindSeen, KindReadIndexAck:

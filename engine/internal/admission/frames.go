@@ -20,6 +20,9 @@ func (a *Controller) Receive(h wire.Header, f *wire.Buffer) (pass bool) {
 		return false
 	case a.registry != nil && !a.invited(h, f):
 		return false
+	case h.Kind == wire.KindInviteCheck, h.Kind == wire.KindInviteCheckAck:
+		a.handle(g, f)
+		return false
 	case h.Kind == wire.KindSnapChunk:
 		return g.Members().Hears(h.From)
 	case h.Kind == wire.KindMembers:
@@ -28,7 +31,7 @@ func (a *Controller) Receive(h wire.Header, f *wire.Buffer) (pass bool) {
 	return h.Kind != wire.KindInvite
 }
 
-// handle acts on a Descriptor or a Hashes message, and reports whether f is one.
+// handle acts on a message that is meant for the Controller, and reports whether f is one.
 func (a *Controller) handle(g *group, f *wire.Buffer) bool {
 	switch m := decode(f); m.Kind {
 	case wire.KindDescriptor:
@@ -36,6 +39,12 @@ func (a *Controller) handle(g *group, f *wire.Buffer) bool {
 	case wire.KindHashes:
 		if g.Members().Hears(m.From) {
 			a.receiveHashes(g, m.From, m.Hashes())
+		}
+	case wire.KindInviteCheck:
+		a.answerInviteCheck(g, m.From, invitee{wire.NodeID(m.Slot), m.Round})
+	case wire.KindInviteCheckAck:
+		if a.Knows(m.From) {
+			a.inviteAfter(g.id, invitee{wire.NodeID(m.Slot), m.Round})
 		}
 	default:
 		return false

@@ -4,46 +4,108 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
+// An invitation holds for the whole node, so every group must first confirm that the node is not one of its voters. The
+// groups do that in ascending order. The inviting leader confirms those to which it belongs. For any other group, it asks
+// that group's leader, whose answer also covers as many of the following groups as possible.
+//
+// No node keeps any state for this. If a message is lost, the next poll of the waiting node begins again with group 1.
+
+// invitee is a node that waits for an invitation.
+type invitee struct {
+	node   wire.NodeID
+	number uint64 // names the node's directory, so that an answer from before it was emptied has no effect
+}
+
+func (x invitee) message(kind wire.Kind, g wire.GroupID) wire.Message {
+	return wire.Message{Kind: kind, Group: g, Slot: wire.Slot(x.node), Round: x.number}
+}
+
 // Invite implements identity.Cluster. It tells a joining peer that it may start processing frames. It does so only if
 // this node leads a group that is adding the peer, or that has it as a read replica.
-func (a *Controller) Invite(peer wire.NodeID, directory uint64) {
-	i := slices.IndexFunc(a.groups, func(g *group) bool { return a.leads(g) && g.Members().Hears(peer) })
+func (a *Controller) Invite(peer wire.NodeID, number uint64) { a.inviteAfter(0, invitee{peer, number}) }
+
+// inviteAfter continues an invitation that the groups up to confirmed have agreed to.
+func (a *Controller) inviteAfter(confirmed wire.GroupID, x invitee) {
+	i := slices.IndexFunc(a.groups, func(g *group) bool { return a.leads(g) && g.Members().Hears(x.node) })
 	if i < 0 {
 		return
 	}
 	g := a.groups[i]
-	a.whenCurrent(func() {
-		votes := func(g *group) bool { return slices.Contains(g.Members().Voters, peer) }
-		if !slices.ContainsFunc(a.groups, votes) {
-			a.send(peer, wire.Message{Kind: wire.KindInvite, Group: g.id, Round: directory, Chosen: g.Applied()})
+	a.confirmNoVote(confirmed, x.node, func(last wire.GroupID) {
+		if int(last) == len(a.groups) {
+			a.send(x.node, wire.Message{Kind: wire.KindInvite, Group: g.id, Round: x.number, Chosen: g.Applied()})
+			return
+		}
+		for _, id := range a.knownNodes() { // this node does not know who leads the next group
+			if id != a.c.Node && id != x.node {
+				a.send(id, x.message(wire.KindInviteCheck, last+1))
+			}
 		}
 	})
 }
 
-// whenCurrent calls fn once the published members include each change that was chosen before the call, in every group
-// that this node leads, votes in or is a read replica of. If the leader of such a group does not confirm that, fn is not
-// called.
-func (a *Controller) whenCurrent(fn func()) {
-	var current atomic.Int32
-	done := func() {
-		if int(current.Add(1)) == len(a.groups) {
-			fn()
-		}
+// answerInviteCheck answers the node that wants to invite x. Only the leader of g does, because each answer can cause a
+// further request to all nodes.
+func (a *Controller) answerInviteCheck(g *group, from wire.NodeID, x invitee) {
+	if !a.leads(g) || a.Levels().Level < feature.InviteChecks {
+		return
 	}
-	for _, g := range a.groups {
-		newest := g.Members().Newest()
-		belongs := newest.Has(a.c.Node) || newest.HasReadReplica(a.c.Node)
-		// A leader that is being removed is no member. A node that was removed while it was down still finds itself in
-		// its last configuration, but gets no more reads confirmed.
-		confirmable := belongs && !g.Removed() && !a.ledByOldBuild(g)
-		if a.leads(g) || confirmable {
-			g.ReadBarrier(done)
-		} else {
-			done()
+	a.confirmNoVote(g.id-1, x.node, func(last wire.GroupID) {
+		if last >= g.id {
+			a.send(from, x.message(wire.KindInviteCheckAck, last))
 		}
+	})
+}
+
+// confirmNoVote confirms that peer is not a voter in the groups that follow after, up to the first one that this node cannot
+// confirm. It then calls fn with the last confirmed group. It does not call fn if the peer votes, or if a group's leader
+// does not answer.
+func (a *Controller) confirmNoVote(after wire.GroupID, peer wire.NodeID, fn func(last wire.GroupID)) {
+	var own []*group
+	last := after
+	for _, g := range a.groups[after:] {
+		if a.confirmsReads(g) {
+			own = append(own, g)
+		} else if a.Levels().Level >= feature.InviteChecks { // older builds cannot be asked, so the group is skipped
+			break
+		}
+		last = g.id
+	}
+	whenCurrent(own, func() {
+		votes := func(g *group) bool { return slices.Contains(g.Members().Voters, peer) }
+		if !slices.ContainsFunc(a.groups, votes) {
+			fn(last)
+		}
+	})
+}
+
+// confirmsReads reports whether a read barrier of this node can pass in g.
+func (a *Controller) confirmsReads(g *group) bool {
+	newest := g.Members().Newest()
+	belongs := newest.Has(a.c.Node) || newest.HasReadReplica(a.c.Node)
+	// A leader that is being removed is no member. A node that was removed while it was down still finds itself in its last
+	// configuration, but gets no more reads confirmed.
+	return a.leads(g) || belongs && !g.Removed() && !a.ledByOldBuild(g)
+}
+
+// whenCurrent calls fn once the published members of the groups include each change that was chosen before the call. If a
+// group's leader does not confirm that, fn is not called.
+func whenCurrent(groups []*group, fn func()) {
+	if len(groups) == 0 {
+		fn()
+		return
+	}
+	var current atomic.Int32
+	for _, g := range groups {
+		g.ReadBarrier(func() {
+			if int(current.Add(1)) == len(groups) {
+				fn()
+			}
+		})
 	}
 }
 

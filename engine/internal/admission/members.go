@@ -33,6 +33,16 @@ func (a *Controller) Knows(id wire.NodeID) bool {
 	return slices.ContainsFunc(a.groups, func(g *group) bool { return g.Members().Hears(id) })
 }
 
+// knownNodes returns the nodes for which Knows is true, in ascending order.
+func (a *Controller) knownNodes() []wire.NodeID {
+	var ids []wire.NodeID
+	for _, g := range a.groups {
+		ids = append(ids, g.Members().Senders...)
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
 // Removed implements identity.Cluster.
 func (a *Controller) Removed(id wire.NodeID) bool {
 	return !slices.ContainsFunc(a.groups, func(g *group) bool {

@@ -49,5 +49,6 @@ const (
 
 // Level 6, unreleased.
 const (
-	SizedSteps = 6 // kv: the proposer states the size of a step of cleanup, and may expire one key ahead of the others
+	SizedSteps   = 6 // kv: the proposer states the size of a step of cleanup, and may expire one key ahead of the others
+	InviteChecks = 6 // before a leader invites a node, it asks the groups to which it does not belong
 )

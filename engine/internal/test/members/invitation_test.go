@@ -1,0 +1,84 @@
+package members
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/test/rig"
+	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
+	"github.com/paxbench/paxbench/wire"
+)
+
+// ensure makes a change in one group.
+func ensure(c *rig.Cluster, g wire.GroupID, ch paxos.Change) {
+	c.T.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	_, err := c.LeaderOf(g).Group(g).EnsureMembers(ctx, ch)
+	c.Must(err)
+}
+
+// withoutFullMember starts three nodes with three groups. Node 1 leads group 1 and leaves group 2, and the other nodes leave
+// group 3.
+func withoutFullMember(t *testing.T, tcp bool, config func(*engine.Config)) *rig.Cluster {
+	c := rig.NewCluster(t, 3, tcp, func(cfg *engine.Config) {
+		cfg.Groups = 3
+		cfg.Prefer = 1
+		config(cfg)
+	})
+	c.Propose("a")
+	if tcp {
+		c.AwaitUUID()
+	}
+	ensure(c, 2, paxos.Change{Remove: 1})
+	ensure(c, 3, paxos.Change{Remove: 2})
+	ensure(c, 3, paxos.Change{Remove: 3})
+	testcluster.Eventually(t, "node 1 as the leader", func() bool { return rig.ID(c.Leader()) == 1 })
+	return c
+}
+
+// TestVoterOfAnotherGroupIsNotInvited makes a node a voter of a group in which the inviting leader has no part. If the node
+// were emptied and invited, it would vote there without its earlier votes.
+func TestVoterOfAnotherGroupIsNotInvited(t *testing.T) {
+	synctest.Test(t, testVoterOfAnotherGroupIsNotInvited)
+}
+
+func testVoterOfAnotherGroupIsNotInvited(t *testing.T) {
+	var sent atomic.Int32
+	c := withoutFullMember(t, false, func(cfg *engine.Config) {
+		cfg.Members = maps.Clone(cfg.Members)
+		cfg.Members[cfg.Node] = fmt.Sprint("node-", cfg.Node)
+		cfg.Join = cfg.Node == 4
+		cfg.Transport = invitationCounter{cfg.Transport, &sent}
+	})
+	invitations := func() int32 {
+		time.Sleep(10 * time.Second)
+		rig.Parts(c.Nodes[1]).Admission.Invite(4, invitedDirectory)
+		time.Sleep(time.Second)
+		return sent.Swap(0)
+	}
+	_, err := c.Open(4, true, nil)
+	c.Must(err)
+	joiner := wire.Member{Node: 4, Addr: "node-4"}
+	ensure(c, 1, paxos.Change{Add: joiner, ReadReplica: true})
+	if got := invitations(); got != 1 {
+		t.Errorf("%d invitations for a node that votes in no group, want 1", got)
+	}
+	ensure(c, 2, paxos.Change{Add: joiner})
+	if got := invitations(); got != 0 {
+		t.Errorf("%d invitations for a voter of group 2, want none", got)
+	}
+}
+
+// TestAdditionWithoutFullMember adds a voter over TCP although no node can confirm all groups by itself.
+func TestAdditionWithoutFullMember(t *testing.T) {
+	c := withoutFullMember(t, true, func(*engine.Config) {})
+	c.Must(c.Add(4))
+}
