@@ -42,12 +42,19 @@ func (l *Loop) dispatchRecords(out *paxos.Output) {
 		l.recorded = out.LastLSN
 		l.timing.voteRecorded(out.Records, w.Submitted)
 	}
+	// Records stop coming when the disk falls behind, but ticks and heartbeats go on causing messages. Once the budget is
+	// used up, those are lost, as they could be in the network.
+	dropsGated := len(out.Records) == 0 && l.memory.sync.Part.Overdraft() <= 0
 	for _, m := range out.Messages {
 		if m.Gate == 0 {
 			continue
 		}
 		if m.Gate > out.LastLSN {
 			panic("BUG: engine: message gated by a record that does not exist")
+		}
+		if dropsGated {
+			m.Frame.Release()
+			continue
 		}
 		if w == nil {
 			w = l.newWork()
