@@ -186,9 +186,16 @@ func (d *decision) recordPeer(peer wire.NodeID, s transport.Standing) transport.
 
 // startRecovery puts this node into recovery. It saves the reason before any peer can see that the node is recovering.
 // Peers that see this may record the node's new directory and never report the loss again, so after a crash only the saved
-// reason would keep the node from voting.
+// reason would keep the node from voting. On an empty directory, that write also counts as a start, so that such peers
+// notice a rollback to before it.
 func (d *decision) startRecovery(why string) error {
-	if err := d.put(func(r *record) { r.recoveryReason = why }); err != nil {
+	err := d.put(func(r *record) {
+		r.recoveryReason = why
+		if d.empty {
+			r.starts++
+		}
+	})
+	if err != nil {
 		return err
 	}
 	d.recovering, d.outdatedBy = true, 0

@@ -136,3 +136,25 @@ func TestFailedSaveDoesNotHideRollback(t *testing.T) {
 		t.Errorf("recoveries %q, want one", b.recoveries)
 	}
 }
+
+// TestRollbackToEmptiedDirectory reverts a recovering voter to its empty directory before the cluster has a UUID. Its peers
+// have replaced their record of its first directory by then, so only the start count can reveal the lost votes.
+func TestRollbackToEmptiedDirectory(t *testing.T) {
+	w := newTestNet(t)
+	a, b, c := w.start("a", 1, nil, nil), w.start("b", 2, nil, nil), w.start("c", 3, nil, nil)
+	w.meet(a, b, c)
+	for _, p := range []*testNode{a, b, c} {
+		p.Voted()
+	}
+	b = w.start("b", 2, nil, nil)
+	emptied := b.disk.(*vfs.Mem).Clone()
+	w.meet(a, b, c)
+	if len(b.recoveries) != 1 {
+		t.Fatalf("recoveries on the empty directory: %q, want one", b.recoveries)
+	}
+	b = w.start("b", 2, emptied, nil)
+	w.meet(a, b, c)
+	if len(b.recoveries) != 1 {
+		t.Errorf("recoveries after the rollback: %q, want one", b.recoveries)
+	}
+}
