@@ -41,10 +41,10 @@ func (a *Controller) handle(g *group, f *wire.Buffer) bool {
 			a.receiveHashes(g, m.From, m.Hashes())
 		}
 	case wire.KindInviteCheck:
-		a.answerInviteCheck(g, m.From, invitee{wire.NodeID(m.Slot), m.Round})
+		a.answerInviteCheck(g, m.From, inviteeOf(&m))
 	case wire.KindInviteCheckAck:
 		if a.Knows(m.From) {
-			a.inviteAfter(g.id, invitee{wire.NodeID(m.Slot), m.Round})
+			a.inviteAfter(g.id, inviteeOf(&m))
 		}
 	default:
 		return false

@@ -12,13 +12,15 @@ import (
 // groups do that in ascending order. The inviting leader confirms those to which it belongs. For any other group, it asks
 // that group's leader, whose answer also covers as many of the following groups as possible.
 //
-// No node keeps any state for this. If a message is lost, the next poll of the waiting node begins again with group 1.
+// No node keeps any state for this. If a message is lost, the leader begins again when it next polls the node.
 
 // invitee is a node that waits for an invitation.
 type invitee struct {
 	node   wire.NodeID
 	number uint64 // names the node's directory, so that an answer from before it was emptied has no effect
 }
+
+func inviteeOf(m *wire.Message) invitee { return invitee{node: wire.NodeID(m.Slot), number: m.Round} }
 
 func (x invitee) message(kind wire.Kind, g wire.GroupID) wire.Message {
 	return wire.Message{Kind: kind, Group: g, Slot: wire.Slot(x.node), Round: x.number}
@@ -35,7 +37,11 @@ func (a *Controller) inviteAfter(confirmed wire.GroupID, x invitee) {
 		return
 	}
 	g := a.groups[i]
-	a.confirmNoVote(confirmed, x.node, func(last wire.GroupID) {
+	own, last := a.nextGroups(confirmed)
+	if !slices.Contains(own, g) { // a deposed leader would send an outdated slot
+		own = append(own, g)
+	}
+	a.unlessVoter(x.node, own, func() {
 		if int(last) == len(a.groups) {
 			a.send(x.node, wire.Message{Kind: wire.KindInvite, Group: g.id, Round: x.number, Chosen: g.Applied()})
 			return
@@ -48,39 +54,30 @@ func (a *Controller) inviteAfter(confirmed wire.GroupID, x invitee) {
 	})
 }
 
-// answerInviteCheck answers the node that wants to invite x. Only the leader of g does, because each answer can cause a
-// further request to all nodes.
+// answerInviteCheck answers the node that wants to invite x, if this node leads g. If every member answered, each answer
+// would start another broadcast.
 func (a *Controller) answerInviteCheck(g *group, from wire.NodeID, x invitee) {
 	if !a.leads(g) || a.Levels().Level < feature.InviteChecks {
 		return
 	}
-	a.confirmNoVote(g.id-1, x.node, func(last wire.GroupID) {
-		if last >= g.id {
-			a.send(from, x.message(wire.KindInviteCheckAck, last))
-		}
-	})
+	own, last := a.nextGroups(g.id - 1)
+	if len(own) > 0 {
+		a.unlessVoter(x.node, own, func() { a.send(from, x.message(wire.KindInviteCheckAck, last)) })
+	}
 }
 
-// confirmNoVote confirms that peer is not a voter in the groups that follow after, up to the first one that this node cannot
-// confirm. It then calls fn with the last confirmed group. It does not call fn if the peer votes, or if a group's leader
-// does not answer.
-func (a *Controller) confirmNoVote(after wire.GroupID, peer wire.NodeID, fn func(last wire.GroupID)) {
-	var own []*group
-	last := after
-	for _, g := range a.groups[after:] {
+// nextGroups returns the groups above confirmed that this node can confirm without a gap, and the last group that they cover.
+func (a *Controller) nextGroups(confirmed wire.GroupID) (own []*group, last wire.GroupID) {
+	last = confirmed
+	for _, g := range a.groups[confirmed:] {
 		if a.confirmsReads(g) {
 			own = append(own, g)
-		} else if a.Levels().Level >= feature.InviteChecks { // older builds cannot be asked, so the group is skipped
+		} else if a.Levels().Level >= feature.InviteChecks { // older builds cannot be asked, so the group is left out
 			break
 		}
 		last = g.id
 	}
-	whenCurrent(own, func() {
-		votes := func(g *group) bool { return slices.Contains(g.Members().Voters, peer) }
-		if !slices.ContainsFunc(a.groups, votes) {
-			fn(last)
-		}
-	})
+	return own, last
 }
 
 // confirmsReads reports whether a read barrier of this node can pass in g.
@@ -92,17 +89,14 @@ func (a *Controller) confirmsReads(g *group) bool {
 	return a.leads(g) || belongs && !g.Removed() && !a.ledByOldBuild(g)
 }
 
-// whenCurrent calls fn once the published members of the groups include each change that was chosen before the call. If a
-// group's leader does not confirm that, fn is not called.
-func whenCurrent(groups []*group, fn func()) {
-	if len(groups) == 0 {
-		fn()
-		return
-	}
+// unlessVoter calls fn unless peer is a voter. It first waits until the given groups have published each change of the
+// members that was chosen before the call. If a group's leader does not confirm that, fn is not called.
+func (a *Controller) unlessVoter(peer wire.NodeID, groups []*group, fn func()) {
+	votes := func(g *group) bool { return slices.Contains(g.Members().Voters, peer) }
 	var current atomic.Int32
 	for _, g := range groups {
 		g.ReadBarrier(func() {
-			if int(current.Add(1)) == len(groups) {
+			if int(current.Add(1)) == len(groups) && !slices.ContainsFunc(a.groups, votes) {
 				fn()
 			}
 		})

@@ -6,6 +6,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -89,6 +90,40 @@ func TestInvitationNeedsEveryOwnGroup(t *testing.T) {
 		if (len(f.sent) > 0) != c.invites {
 			t.Errorf("%+v: sent %v", c, f.sent)
 		}
+	}
+}
+
+// TestInvitationAsksOtherGroups checks that a leader outside group 2 invites only after that group's leader has answered,
+// and that the answer needs a quorum and a node without a vote.
+func TestInvitationAsksOtherGroups(t *testing.T) {
+	for name, c := range map[string]struct {
+		change  func(*fakeGroup)
+		answers bool
+	}{
+		"new node":   {func(*fakeGroup) {}, true},
+		"voter":      {func(g *fakeGroup) { g.members = membersOf(2, 4) }, false},
+		"no quorum":  {func(g *fakeGroup) { g.cutOff = true }, false},
+		"not leader": {func(g *fakeGroup) { g.leader = 3 }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t, 2, Config{RunID: 1, Descriptor: atLevel(feature.InviteChecks)})
+			f.g.leader = 1
+			f.g.members.Senders = []wire.NodeID{1, 2, 4}
+			f.h.members = membersOf(2)
+			other := newFixture(t, 2, Config{Node: 2, RunID: 2, Descriptor: atLevel(feature.InviteChecks)})
+			other.h.leader = 2
+			c.change(other.h)
+
+			f.Invite(4, 7)
+			f.expectKinds(wire.KindInviteCheck)
+			f.deliver(other)
+			other.deliver(f)
+			if c.answers {
+				f.expectKinds(wire.KindInvite)
+			} else {
+				f.expectKinds()
+			}
+		})
 	}
 }
 

@@ -186,12 +186,12 @@ func (d *decision) recordPeer(peer wire.NodeID, s transport.Standing) transport.
 
 // startRecovery puts this node into recovery. It saves the reason before any peer can see that the node is recovering.
 // Peers that see this may record the node's new directory and never report the loss again, so after a crash only the saved
-// reason would keep the node from voting. On an empty directory, that write also counts as a start, so that such peers
-// notice a rollback to before it.
+// reason would keep the node from voting. An empty node also raises its start count, so that those peers notice a rollback
+// to the empty directory.
 func (d *decision) startRecovery(why string) error {
 	err := d.put(func(r *record) {
 		r.recoveryReason = why
-		if d.empty {
+		if d.empty && !d.copied { // a copy counts its start after this write anyway
 			r.starts++
 		}
 	})

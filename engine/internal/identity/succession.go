@@ -72,7 +72,7 @@ func (d *decision) continueCount() error {
 	if err := d.saveProof(why); err != nil {
 		return err
 	}
-	if known == d.own.starts {
+	if known <= d.own.starts {
 		return nil
 	}
 	return d.put(func(r *record) { r.starts = known })

@@ -42,9 +42,9 @@ func (l *Loop) dispatchRecords(out *paxos.Output) {
 		l.recorded = out.LastLSN
 		l.timing.voteRecorded(out.Records, w.Submitted)
 	}
-	// Records stop coming when the disk falls behind, but ticks and heartbeats go on causing messages. Once the budget is
-	// used up, those are lost, as they could be in the network.
-	dropsGated := len(out.Records) == 0 && l.memory.sync.Part.Overdraft() <= 0
+	// Records stop coming when the disk falls behind, but ticks and heartbeats go on causing messages. The core holds some
+	// back once the disk has stalled. If the budget runs out before that, they are dropped, as the network could drop them.
+	overBudget := len(out.Records) == 0 && l.memory.sync.Part.Overdraft() <= 0
 	for _, m := range out.Messages {
 		if m.Gate == 0 {
 			continue
@@ -52,7 +52,7 @@ func (l *Loop) dispatchRecords(out *paxos.Output) {
 		if m.Gate > out.LastLSN {
 			panic("BUG: engine: message gated by a record that does not exist")
 		}
-		if dropsGated {
+		if overBudget {
 			m.Frame.Release()
 			continue
 		}
