@@ -223,3 +223,19 @@ func BenchmarkWriteTo(b *testing.B) {
 		b.SetBytes(n)
 	}
 }
+
+// BenchmarkSort sorts a million keys that were created in random order, in the steps that a quiet node takes.
+func BenchmarkSort(b *testing.B) {
+	const keys = 1_000_000
+	m := newMemory()
+	for row, i := range rand.New(rand.NewPCG(1, 1)).Perm(keys) {
+		it := item{key: key(i), value: make([]byte, 100), present: true, row: uint64(row)}
+		m.write(m.lookup(it.key), &it)
+	}
+	for b.Loop() {
+		clear(m.sorted[:])
+		for !m.sort(false, 512) {
+		}
+	}
+	b.ReportMetric(float64(b.Elapsed())/float64(b.N)/keys, "ns/key")
+}

@@ -198,16 +198,31 @@ const orderStep = 8192
 // sort implements store.
 func (m *memory) sort(deleted bool, n int) bool {
 	s := &m.sorted[btoi(deleted)]
+	var buffer [searchBatch]int
+	batch := buffer[:0]
 	for ; s.end < m.records.len(); s.end++ {
 		if m.records.purged(s.end) || !deleted && m.graves[s.end/64]&(1<<(s.end%64)) != 0 {
 			continue
 		}
 		if n--; n < 0 {
-			return false
+			break
 		}
-		s.set(s.end, true, m.before(m.records.at(s.end).key()))
+		batch = append(batch, s.end)
+		if len(batch) == searchBatch {
+			m.insert(&s.order, batch)
+			batch = batch[:0]
+		}
 	}
-	return true
+	m.insert(&s.order, batch)
+	return s.end == m.records.len()
+}
+
+// insert adds up to searchBatch positions to a key order.
+func (m *memory) insert(o *order, positions []int) {
+	o.prefetch(&m.records, positions)
+	for _, pos := range positions {
+		o.set(pos, true, m.before(m.records.at(pos).key()))
+	}
 }
 
 func btoi(b bool) int {
