@@ -21,7 +21,7 @@ func (l *Loop) choose(out *paxos.Output) {
 			l.applier.Reads(b) // it answers once the read index is applied
 		}
 	}
-	l.endReadsIfRemoved()
+	l.endStrandedReads()
 }
 
 func (l *Loop) applyChosen(chosen []paxos.Chosen) {

@@ -19,7 +19,7 @@ type reads struct {
 	arrived []*request.Query              // in the current iteration
 	pending map[uint64]*request.ReadBatch // by token; bounded by Limits.ClientBytes
 	token   uint64                        // of the last request
-	ended   bool                          // the replica was removed, and has failed its confirmed reads
+	ended   bool                          // the replica is stranded, and has failed its confirmed reads
 }
 
 // add takes a query, or fails it and returns false if it has expired.
@@ -112,14 +112,27 @@ func (l *Loop) admitQuery(q *request.Query) {
 	}
 }
 
-// endReadsIfRemoved fails the confirmed reads of a removed replica, which may never get the slots that they wait for. Once
-// is enough, because its core confirms no further reads.
-func (l *Loop) endReadsIfRemoved() {
-	if l.reads.ended || l.core.Last() == wire.SlotMax {
-		return
+// endStrandedReads fails the confirmed reads of a replica that may never get the slots that they wait for. Once is enough,
+// because its core confirms no further reads while that lasts.
+func (l *Loop) endStrandedReads() {
+	stranded := l.stranded()
+	if stranded && !l.reads.ended {
+		l.applier.Reader.StopWaiting(l.notLeading())
 	}
-	l.reads.ended = true
-	l.applier.Reader.StopWaiting(l.notLeading())
+	l.reads.ended = stranded
+}
+
+// stranded reports whether this replica has been removed, or has lost its leader before it has become a member. No later
+// leader need resume its addition.
+func (l *Loop) stranded() bool {
+	if l.core.Last() != wire.SlotMax {
+		return true
+	}
+	if l.Leader() != 0 {
+		return false
+	}
+	newest := l.Members().Newest()
+	return !newest.Has(l.c.Node) && !newest.HasReadReplica(l.c.Node)
 }
 
 // readIndex asks the core for a read index.
