@@ -73,7 +73,7 @@ const KindSpeed Kind = 52
 // KindCapacity is a frame between nodes that are short of memory or disk space. It is sent from level 4 on.
 const KindCapacity Kind = 53
 
-// Frames between a leader that wants to invite a node and the leaders of other groups. They are sent from level 6 on.
+// Frames between a leader that wants to invite a node and the members of other groups. They are sent from level 6 on.
 const (
 	KindInviteCheck Kind = 54 + iota
 	KindInviteCheckAck

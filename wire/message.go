@@ -61,7 +61,7 @@ const pieceTail = 16
 //   - Receipt echoes the mark in Slot, or has 0 there if it only reports that data is arriving. Round counts the frames
 //     that have lost a piece.
 //   - Invite lets a joining node take part on the data directory whose ID is Round. Chosen is the sender's applied slot.
-//   - InviteCheck asks the leader of Group to confirm that the node whose ID is Slot has no vote there. Round is the
+//   - InviteCheck asks a member of Group to confirm that the node whose ID is Slot has no vote there. Round is the
 //     Round of the Invite that depends on the answer.
 //   - InviteCheckAck confirms that for all groups from the requested one up to Group. It echoes Slot and Round.
 //   - Descriptor carries, in Data, the sender's settings and levels as text, over a transport without a handshake.

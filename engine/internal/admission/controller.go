@@ -127,6 +127,7 @@ type Controller struct {
 	exchangeLevel atomic.Int32                    // the level that all members had stored at the last exchange of descriptors
 	confirmed     atomic.Pointer[identity.Levels] // the offer whose read barrier has passed; see confirm
 	votes         votes
+	confirmations confirmations
 	schedule      schedule
 	lastDial      atomic.Pointer[dial]
 	warnedGrown   atomic.Bool

@@ -44,7 +44,7 @@ func (a *Controller) handle(g *group, f *wire.Buffer) bool {
 		a.answerInviteCheck(g, m.From, inviteeOf(&m))
 	case wire.KindInviteCheckAck:
 		if a.Knows(m.From) {
-			a.inviteAfter(g.id, inviteeOf(&m))
+			a.receiveInviteCheckAck(g.id, inviteeOf(&m))
 		}
 	default:
 		return false

@@ -2,6 +2,7 @@ package admission
 
 import (
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/paxbench/paxbench/internal/base/feature"
@@ -10,9 +11,35 @@ import (
 
 // An invitation holds for the whole node, so every group must first confirm that the node is not one of its voters. The
 // groups do that in ascending order. The inviting leader confirms those to which it belongs. For any other group, it asks
-// that group's leader, whose answer also covers as many of the following groups as possible.
-//
-// No node keeps any state for this. If a message is lost, the leader begins again when it next polls the node.
+// all nodes that it knows. Each member of that group answers, also for as many of the following groups as it can. If a message
+// is lost, the leader begins again when it next polls the waiting node.
+
+// confirmations holds the last group that has confirmed each invitee. It only filters out repeated answers, each of which
+// would start another broadcast.
+type confirmations struct {
+	mu   sync.Mutex
+	last map[wire.NodeID]wire.GroupID
+}
+
+// advance records that the groups up to last have confirmed node, and reports whether that is progress.
+func (c *confirmations) advance(node wire.NodeID, last wire.GroupID) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if last <= c.last[node] {
+		return false
+	}
+	if c.last == nil {
+		c.last = map[wire.NodeID]wire.GroupID{}
+	}
+	c.last[node] = last
+	return true
+}
+
+func (c *confirmations) reset(node wire.NodeID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.last, node)
+}
 
 // invitee is a node that waits for an invitation.
 type invitee struct {
@@ -28,7 +55,17 @@ func (x invitee) message(kind wire.Kind, g wire.GroupID) wire.Message {
 
 // Invite implements identity.Cluster. It tells a joining peer that it may start processing frames. It does so only if
 // this node leads a group that is adding the peer, or that has it as a read replica.
-func (a *Controller) Invite(peer wire.NodeID, number uint64) { a.inviteAfter(0, invitee{peer, number}) }
+func (a *Controller) Invite(peer wire.NodeID, number uint64) {
+	a.confirmations.reset(peer)
+	a.inviteAfter(0, invitee{node: peer, number: number})
+}
+
+// receiveInviteCheckAck handles a peer's answer that x has no vote in the groups up to last.
+func (a *Controller) receiveInviteCheckAck(last wire.GroupID, x invitee) {
+	if a.Knows(x.node) && a.confirmations.advance(x.node, last) {
+		a.inviteAfter(last, x)
+	}
+}
 
 // inviteAfter continues an invitation that the groups up to confirmed have agreed to.
 func (a *Controller) inviteAfter(confirmed wire.GroupID, x invitee) {
@@ -46,7 +83,7 @@ func (a *Controller) inviteAfter(confirmed wire.GroupID, x invitee) {
 			a.send(x.node, wire.Message{Kind: wire.KindInvite, Group: g.id, Round: x.number, Chosen: g.Applied()})
 			return
 		}
-		for _, id := range a.knownNodes() { // this node does not know who leads the next group
+		for _, id := range a.knownNodes() { // this node does not know the next group's members
 			if id != a.c.Node && id != x.node {
 				a.send(id, x.message(wire.KindInviteCheck, last+1))
 			}
@@ -54,10 +91,9 @@ func (a *Controller) inviteAfter(confirmed wire.GroupID, x invitee) {
 	})
 }
 
-// answerInviteCheck answers the node that wants to invite x, if this node leads g. If every member answered, each answer
-// would start another broadcast.
+// answerInviteCheck answers the node that wants to invite x, if this node belongs to g.
 func (a *Controller) answerInviteCheck(g *group, from wire.NodeID, x invitee) {
-	if !a.leads(g) || a.Levels().Level < feature.InviteChecks {
+	if a.Levels().Level < feature.InviteChecks {
 		return
 	}
 	own, last := a.nextGroups(g.id - 1)

@@ -93,17 +93,17 @@ func TestInvitationNeedsEveryOwnGroup(t *testing.T) {
 	}
 }
 
-// TestInvitationAsksOtherGroups checks that a leader outside group 2 invites only after that group's leader has answered,
-// and that the answer needs a quorum and a node without a vote.
+// TestInvitationAsksOtherGroups checks that a leader outside group 2 invites only after a member of that group has
+// answered, and only once. The answer needs a quorum, and a node without a vote.
 func TestInvitationAsksOtherGroups(t *testing.T) {
 	for name, c := range map[string]struct {
 		change  func(*fakeGroup)
 		answers bool
 	}{
-		"new node":   {func(*fakeGroup) {}, true},
-		"voter":      {func(g *fakeGroup) { g.members = membersOf(2, 4) }, false},
-		"no quorum":  {func(g *fakeGroup) { g.cutOff = true }, false},
-		"not leader": {func(g *fakeGroup) { g.leader = 3 }, false},
+		"new node":  {func(*fakeGroup) {}, true},
+		"voter":     {func(g *fakeGroup) { g.members = membersOf(2, 4) }, false},
+		"no quorum": {func(g *fakeGroup) { g.cutOff = true }, false},
+		"no member": {func(g *fakeGroup) { g.members = membersOf(3) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, 2, Config{RunID: 1, Descriptor: atLevel(feature.InviteChecks)})
@@ -111,12 +111,13 @@ func TestInvitationAsksOtherGroups(t *testing.T) {
 			f.g.members.Senders = []wire.NodeID{1, 2, 4}
 			f.h.members = membersOf(2)
 			other := newFixture(t, 2, Config{Node: 2, RunID: 2, Descriptor: atLevel(feature.InviteChecks)})
-			other.h.leader = 2
+			other.h.leader = 3
 			c.change(other.h)
 
 			f.Invite(4, 7)
 			f.expectKinds(wire.KindInviteCheck)
 			f.deliver(other)
+			other.sent = append(other.sent, other.sent...) // as if another member had answered too
 			other.deliver(f)
 			if c.answers {
 				f.expectKinds(wire.KindInvite)
