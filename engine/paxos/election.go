@@ -31,6 +31,9 @@ type election struct {
 	balancing       balancing
 }
 
+// HasLeader reports whether the replica leads or follows a leader. It is cheaper than Status.
+func (r controls) HasLeader() bool { return r.election.leader != 0 }
+
 // due reports whether the election timeout has expired.
 func (e *election) due() bool { return e.now >= e.deadline && !e.leaderExcused() }
 

@@ -75,7 +75,7 @@ func (a *Controller) inviteAfter(confirmed wire.GroupID, x invitee) {
 	}
 	g := a.groups[i]
 	own, last := a.nextGroups(confirmed)
-	if !slices.Contains(own, g) { // a deposed leader would send an outdated slot
+	if !slices.Contains(own, g) { // always confirm g, so that the invitation carries a current slot
 		own = append(own, g)
 	}
 	a.unlessVoter(x.node, own, func() {
@@ -102,7 +102,8 @@ func (a *Controller) answerInviteCheck(g *group, from wire.NodeID, x invitee) {
 	}
 }
 
-// nextGroups returns the groups above confirmed that this node can confirm without a gap, and the last group that they cover.
+// nextGroups returns the groups above confirmed that this node can confirm without a gap. last is the last group
+// before that gap.
 func (a *Controller) nextGroups(confirmed wire.GroupID) (own []*group, last wire.GroupID) {
 	last = confirmed
 	for _, g := range a.groups[confirmed:] {

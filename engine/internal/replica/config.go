@@ -167,6 +167,7 @@ const SnapshotRetryTicks = 50
 type coreControls interface {
 	SetDisplaced(wire.NodeID)
 	SetDialState(wire.NodeID, dial.State)
+	HasLeader() bool
 	HoldStartupCheck()
 	HandOver(to wire.NodeID, reason string)
 	Retire(reason string) bool

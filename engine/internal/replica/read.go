@@ -122,13 +122,13 @@ func (l *Loop) endStrandedReads() {
 	l.reads.ended = stranded
 }
 
-// stranded reports whether this replica has been removed, or has lost its leader before it has become a member. No later
-// leader need resume its addition.
+// stranded reports whether this replica has been removed, or has lost its leader before it has become a member. The next
+// leader may not resume the addition.
 func (l *Loop) stranded() bool {
 	if l.core.Last() != wire.SlotMax {
 		return true
 	}
-	if l.Leader() != 0 {
+	if l.controls.HasLeader() { // the published leader lags, and the group may quiesce after this iteration
 		return false
 	}
 	newest := l.Members().Newest()

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
@@ -35,11 +34,14 @@ func (o outcomes) CommandDone(r *engine.CommandResult) { o <- r.Err }
 // TestAbandonedJoinerFailsItsReads stops the leader while it is adding a node. The reads that it has confirmed for that node
 // wait for slots that no one will send, and would keep their memory for ever.
 func TestAbandonedJoinerFailsItsReads(t *testing.T) {
-	synctest.Test(t, testAbandonedJoinerFailsItsReads)
+	for _, groups := range []int{1, 2} { // only several groups quiesce
+		t.Run(fmt.Sprint(groups), rig.Virtual(func(t *testing.T) { testAbandonedJoinerFailsItsReads(t, groups) }))
+	}
 }
 
-func testAbandonedJoinerFailsItsReads(t *testing.T) {
+func testAbandonedJoinerFailsItsReads(t *testing.T, groups int) {
 	c := rig.NewCluster(t, 3, false, func(cfg *engine.Config) {
+		cfg.Groups = groups
 		cfg.Members = maps.Clone(cfg.Members)
 		cfg.Members[cfg.Node] = fmt.Sprint("node-", cfg.Node)
 		if cfg.Node == 4 {
