@@ -340,6 +340,22 @@ func TestEarlierSnapshotReplacesNothing(t *testing.T) {
 	}
 }
 
+// TestReplayKeepsTwoSnapshots writes many snapshots before the replay reaches a damaged one. Keeping all of them could fill
+// the disk.
+func TestReplayKeepsTwoSnapshots(t *testing.T) {
+	k, h, _ := newKeeper(t)
+	k.damaged.Store(9)
+	for s := wire.Slot(1); s <= 5; s++ {
+		h.take(t, k, s, "state")
+	}
+	for s := wire.Slot(1); s <= 5; s++ {
+		_, err := os.Stat(filepath.Join(k.c.Dir, snapshot.Name(1, s)))
+		if kept := err == nil; kept != (s >= 4) {
+			t.Errorf("the snapshot of slot %d is kept: %v", s, kept)
+		}
+	}
+}
+
 // TestUnreadableSlotIsNotKept checks that the log is trimmed past a slot that a peer needs but that cannot be read. The
 // peer would otherwise get neither the slot nor a snapshot.
 func TestUnreadableSlotIsNotKept(t *testing.T) {

@@ -180,7 +180,7 @@ func (j *Job) run() {
 	k.clearFault("slot", uint64(j.meta.Slot))
 	k.used()
 	log.Info("snapshot written", "bytes", size, "trim", uint64(j.trim))
-	k.newest.Store(uint64(j.meta.Slot))
+	previous := wire.Slot(k.newest.Swap(uint64(j.meta.Slot)))
 	if !j.extra {
 		k.size.Store(size)
 		k.sizedAt.Store(j.state)
@@ -195,7 +195,9 @@ func (j *Job) run() {
 	err = snapshot.RemoveOlder(c.FS, c.Dir, c.Group, oldest)
 	if uint64(j.meta.Slot) < j.damaged {
 		// The log is still being replayed. The newest snapshots are damaged, so keeping only them would lose this one.
+		// Keep the previous one as its fallback.
 		k.damaged.Store(j.damaged)
+		err = errors.Join(err, snapshot.RemoveOlder(c.FS, c.Dir, c.Group, min(previous, j.meta.Slot)))
 	} else {
 		kept := Kept
 		if !k.AffordsFallbacks() {
