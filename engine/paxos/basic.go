@@ -458,6 +458,7 @@ func (r *basic) suspend() {
 }
 
 func (r *basic) listen(m *wire.Message) {
+	r.recovery.witnessVotes(m)
 	if m.Kind == wire.KindChosen {
 		r.onChosen(m)
 	}

@@ -351,6 +351,7 @@ func (r *fast) skipTo(s wire.Slot) {
 func (r *fast) suspend() {} // nothing to do: fast.qualify drops our proposals once we stop voting
 
 func (r *fast) listen(m *wire.Message) {
+	r.recovery.witnessVotes(m)
 	switch {
 	case m.Kind == wire.KindChosen:
 		r.onChosen(m)

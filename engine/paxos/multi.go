@@ -202,8 +202,12 @@ func (r multi) listen(m *wire.Message) {
 	if m.Kind == wire.KindAccept || m.Kind == wire.KindHeartbeat {
 		r.hearLeader(m)
 	}
-	if m.Kind == wire.KindAccepted && m.Ballot.Node() == m.From { // see tellOwnVote
-		r.witness(m, r.index(m.From))
+	// A passive replica is a witness too: of a leader's own votes (tellOwnVote), and of replies to our previous process.
+	switch from := r.index(m.From); {
+	case m.Kind == wire.KindAccepted:
+		r.witness(m, from)
+	case m.Kind == wire.KindPromise && r.incarnations.isCurrent(m, from):
+		r.peers[from].promised = max(r.peers[from].promised, m.Ballot)
 	}
 	// A HeartbeatAck would confirm reads and grant a lease. This reply only shows that the leader has the right address.
 	if m.Kind == wire.KindHeartbeat && r.level >= RecoveryLevel && !r.mayRollBack && !r.members.fixed {

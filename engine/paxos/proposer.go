@@ -219,7 +219,7 @@ func (p *proposer) repeatPrepare() {
 			answer.asked = p.now // the first Prepare is still waiting for the disk, and a repeat would wait too
 		case p.promises.overdue(i):
 			silent := nodeSet(0).with(i)
-			p.members.introduce(silent, silent) // it may have missed both our addition and our pre-vote
+			p.members.introduce(silent, silent) // node i may have missed both our addition and our pre-vote
 			p.askPromise(i)
 		case answer.complete && p.now-answer.asked >= uint64(p.c.HeartbeatTicks):
 			answer.asked = p.now

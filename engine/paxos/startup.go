@@ -161,6 +161,14 @@ func (l *leader) owesOwnVote(i int) bool {
 	return !known && l.voted != 0 && l.asks(i)
 }
 
+// witnessVotes notes the votes in m, if it has any, for a passive replica in ModeBasic or ModeFast.
+func (rc *recovery) witnessVotes(m *wire.Message) {
+	votes := m.Kind == wire.KindAccepted || m.Kind == wire.KindFastAccepted
+	if from := rc.index(m.From); votes && rc.incarnations.isCurrent(m, from) {
+		rc.peers[from].noteVotes(m)
+	}
+}
+
 // isStartupCheck reports whether m is the request of a startup check.
 func isStartupCheck(m *wire.Message) bool {
 	return m.Kind == wire.KindBack && isStartupRound(m.Round)
