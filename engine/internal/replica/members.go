@@ -142,7 +142,7 @@ func (l *Loop) membersEvent(e *paxos.Event) bool {
 		if e.Slot != 0 { // e.Slot is 0 if the node learned of its removal in a handshake
 			log = log.With("slot", uint64(e.Slot), "from", uint64(e.To))
 		}
-		log.Warn("removed: this node is no member any more of this group; stop it once it has left all groups")
+		log.Warn("removed from this group: the node is no member any more, and can be stopped once it has left all groups")
 	default:
 		return false
 	}

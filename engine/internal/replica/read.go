@@ -123,12 +123,12 @@ func (l *Loop) endStrandedReads() {
 }
 
 // stranded reports whether this replica has been removed, or has lost its leader before it has become a member. The next
-// leader may not resume the addition.
+// leader might not resume the addition.
 func (l *Loop) stranded() bool {
 	if l.core.Last() != wire.SlotMax {
 		return true
 	}
-	if l.controls.HasLeader() { // the published leader lags, and the group may quiesce after this iteration
+	if l.controls.HasLeader() { // Leader lags by an iteration, and a quiescent group runs no further one
 		return false
 	}
 	newest := l.Members().Newest()

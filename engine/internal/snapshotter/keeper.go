@@ -22,7 +22,8 @@ import (
 )
 
 // Kept is the maximum number of snapshots kept on disk per group. The older ones are fallbacks in case the newest is
-// damaged, and are kept only while the log reaches back to them.
+// damaged, and are kept only while the log reaches back to them. A replay that has yet to reach a damaged snapshot keeps
+// two more.
 const Kept = 3
 
 // UnknownSpace stands for free space that cannot be measured. A full disk has 0 free bytes.

@@ -173,7 +173,8 @@ func (j *Job) run() {
 		return // the file is complete, but another process may own the directory by now
 	}
 	log := c.Log.With("slot", uint64(j.meta.Slot))
-	if j.damaged > 0 && c.Replaced != nil {
+	replaying := uint64(j.meta.Slot) < j.damaged // the replay of the log has yet to reach the damaged snapshot
+	if j.damaged > 0 && !replaying && c.Replaced != nil {
 		c.Replaced()
 	}
 	k.Count.Written.Add(1)
@@ -190,14 +191,15 @@ func (j *Job) run() {
 	if k.store == nil {
 		oldest = trim
 	}
+	if replaying { // one fallback is enough, and a long replay could fill the disk with more
+		oldest = max(oldest, min(previous, j.meta.Slot))
+	}
 	// Keep snapshots at or after the trim point as fallbacks in case a newer one is damaged. Limit their number,
 	// because a long log reaches back to many.
 	err = snapshot.RemoveOlder(c.FS, c.Dir, c.Group, oldest)
-	if uint64(j.meta.Slot) < j.damaged {
-		// The log is still being replayed. The newest snapshots are damaged, so keeping only them would lose this one.
-		// Keep the previous one as its fallback.
+	if replaying {
+		// The newest snapshots are damaged, so keeping only them would lose this one.
 		k.damaged.Store(j.damaged)
-		err = errors.Join(err, snapshot.RemoveOlder(c.FS, c.Dir, c.Group, min(previous, j.meta.Slot)))
 	} else {
 		kept := Kept
 		if !k.AffordsFallbacks() {
