@@ -28,7 +28,7 @@ type entry struct {
 	balanced   bool        // different nodes have answered, as they do behind a load balancer
 	foreign    bool        // node belongs to another cluster, so this is not the address of the member with its ID
 	dials      uint        // selects which of a name's addresses the next dial tries first
-	repeats    int         // consecutive redials that reached the same node
+	repeats    int         // consecutive redials that reached the same node of the client's cluster
 }
 
 // reportedMax limits the size of addressBook.reported, and the number of node answers kept during a leader search.
@@ -65,6 +65,9 @@ func (b *addressBook) note(addr string, w *Welcome, uuid string) {
 	}
 	e.node, e.advertised, e.foreign = w.Node, w.Members[w.Node], uuid != "" && !w.belongsTo(uuid)
 	e.direct = e.advertised == addr && owners[addr] == 1
+	if e.foreign { // this node will never serve the client, so don't wait longer on its connection
+		e.repeats = 0
+	}
 }
 
 // adopt makes members the current member list and forgets all other advertised addresses. This drops the old addresses

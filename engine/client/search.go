@@ -363,7 +363,12 @@ func (s *search) ended(p *contact, err error) {
 
 // welcomed handles a node's report of who the leader is.
 func (s *search) welcomed(p *contact, w *Welcome, took time.Duration) {
-	p.welcome, p.answered, s.helloTook = w, true, took
+	if !p.answered {
+		s.poll.samples++
+	}
+	p.welcome = w
+	p.answered = true
+	s.helloTook = took
 	s.answeredAfter(took)
 	delete(s.failures, p.addr)
 	if p == s.current && !s.state.asking() {

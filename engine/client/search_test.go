@@ -31,13 +31,16 @@ type world struct {
 	turnAt int64 // when the client gets the turn that it waits for, or 0
 
 	nodes     map[string]*simNode // by address
+	backends  []*simNode          // the nodes behind balancerAddr
 	members   map[wire.NodeID]string
 	leader    wire.NodeID
 	conns     map[*contact]*simNode
 	sentAt    int64 // when the request in flight was sent, or 0
 	dials     int
 	attaches  int
-	abandoned int // handshakes that timed out at a working node
+	abandoned int  // handshakes that timed out at a working node
+	replaced  bool // the client's cluster is gone, so the search may give up
+	gaveUp    bool
 }
 
 type timer struct {
@@ -70,6 +73,7 @@ func newWorld(t *testing.T, seed uint64, farthest time.Duration) *world {
 		addr := fmt.Sprintf("node%d:1", id+1)
 		w.members[id+1], c.Addrs = addr, append(c.Addrs, addr)
 		w.nodes[addr] = &simNode{id: id + 1, uuid: "own", roundTrip: w.draw(100*time.Microsecond, farthest)}
+		w.backends = append(w.backends, w.nodes[addr])
 	}
 	w.rng.Shuffle(3, func(i, j int) { c.Addrs[i], c.Addrs[j] = c.Addrs[j], c.Addrs[i] })
 	c.Addrs = c.Addrs[:1+w.rng.IntN(3)]
@@ -102,7 +106,7 @@ func (w *world) run(d time.Duration) {
 		} else if instant > 1000 {
 			w.fail("the search spins")
 		}
-		if w.v.now == end {
+		if w.v.now == end || w.gaveUp {
 			return
 		}
 		if len(w.timers) > 0 && w.timers[0].at <= w.v.now {
@@ -184,7 +188,11 @@ func (w *world) step(e event) {
 	for _, a := range w.s.step(*v, e) {
 		p := a.contact
 		if p == nil {
-			w.fail("the search gives up")
+			if !w.replaced {
+				w.fail("the search gives up")
+			}
+			w.gaveUp = true
+			return
 		}
 		fmt.Fprintln(&w.log, time.Duration(v.now), "event", e.kind, "state", w.s.state, "effect", a.kind, p.addr)
 		if a.kind != effectDial && p.dialing {
@@ -231,7 +239,7 @@ func (w *world) attach(p *contact, from state) {
 func (w *world) dial(a effect) {
 	p, n := a.contact, w.nodes[a.contact.addr]
 	if p.addr == balancerAddr {
-		n = w.nodes[w.members[wire.NodeID(1+w.rng.IntN(3))]]
+		n = w.backends[w.rng.IntN(len(w.backends))]
 	}
 	if slices.ContainsFunc(w.s.contacts, func(o *contact) bool { return o != p && o.addr == p.addr && o.dialing }) {
 		w.fail("two concurrent dials to one address")
@@ -401,17 +409,67 @@ func TestSearchWaitsForOverloadedNodes(t *testing.T) {
 	}
 }
 
+// hideBehindBalancer lets the client reach the nodes only through a load balancer. The balancer also passes connections
+// to the given number of nodes of an earlier cluster, which have the same IDs as the members.
+func (w *world) hideBehindBalancer(leftovers wire.NodeID) {
+	for addr := range w.nodes {
+		w.nodes[addr] = &simNode{cut: true}
+	}
+	for id := range leftovers {
+		w.backends = append(w.backends, &simNode{id: id + 1, uuid: "old", roundTrip: w.backends[id].roundTrip})
+	}
+	w.s.c.Addrs = []string{balancerAddr}
+	w.s.book = newAddressBook(w.s.c.Addrs)
+}
+
+// TestLeftoversBehindBalancerAreIgnored checks that a client does not give up its cluster during a long election,
+// although a load balancer passes some of its connections to nodes of an earlier cluster.
+func TestLeftoversBehindBalancerAreIgnored(t *testing.T) {
+	for _, leftovers := range []wire.NodeID{1, 2} {
+		for seed := range uint64(300) {
+			w := newWorld(t, seed, 10*time.Millisecond)
+			w.hideBehindBalancer(leftovers)
+			w.leader = 0
+			w.run(10 * time.Second)
+			w.leader = 2
+			w.run(20 * time.Second)
+			if w.v.current == nil {
+				w.fail("seed %d: no node serves the client", seed)
+			}
+		}
+	}
+}
+
+// TestReplacedClusterBehindBalancerIsReported checks that a client gives up before its commands time out, if only
+// nodes of another cluster are behind the load balancer.
+func TestReplacedClusterBehindBalancerIsReported(t *testing.T) {
+	for _, nodes := range []wire.NodeID{1, 3} {
+		for seed := range uint64(100) {
+			w := newWorld(t, seed, 50*time.Millisecond)
+			w.hideBehindBalancer(nodes)
+			w.backends = w.backends[3:]
+			w.replaced = true
+			if w.run(w.s.c.Timeout); !w.gaveUp {
+				w.fail("seed %d: the client keeps searching among %d nodes of another cluster", seed, nodes)
+			}
+		}
+	}
+}
+
 // TestFewRepliesOfABalancerProveNothing checks that a client does not give up its cluster because a load balancer has
 // passed a few connections to a leftover node, and the rest to a hung one.
 func TestFewRepliesOfABalancerProveNothing(t *testing.T) {
 	c := Config{Cluster: testCluster, Addrs: []string{balancerAddr}}.withDefaults()
 	s := newSearch(&c, func(d time.Duration) time.Duration { return d })
 	s.uuid, s.now, s.round = "own", int64(time.Minute), 10
+	s.state = stateSearching
 	leftover := &Welcome{Node: 1, Leader: 1, Founding: "old", Queries: true, Members: map[wire.NodeID]string{1: "hidden:1"}}
-	for replies := 1; replies <= balancerSamples; replies++ {
-		s.poll.add(&contact{addr: balancerAddr, closed: true}, leftover)
-		if gaveUp := s.decide(); gaveUp != (replies == balancerSamples) {
-			t.Fatalf("after %d replies: gave up: %v", replies, gaveUp)
+	for connections := 1; connections <= balancerSamples; connections++ {
+		p := &contact{addr: balancerAddr, closed: true}
+		s.welcomed(p, leftover, 0)
+		s.welcomed(p, leftover, 0) // a second reply on one connection is no new sample
+		if gaveUp := s.decide(); gaveUp != (connections == balancerSamples) {
+			t.Fatalf("after %d connections: gave up: %v", connections, gaveUp)
 		}
 	}
 }
