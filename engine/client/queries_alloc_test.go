@@ -52,9 +52,19 @@ func (r *reader) read() {
 	<-r.done
 }
 
+// messagesOf returns how many messages the leader of three nodes sends while fn runs, apart from its heartbeats.
+func messagesOf(leader *engine.Node, fn func()) int64 {
+	const followers, heartbeat = 2, 20 * time.Millisecond
+	began := time.Now()
+	before := leader.Group(1).Metrics().MessagesSent
+	fn()
+	sent := leader.Group(1).Metrics().MessagesSent - before
+	return int64(sent) - followers*int64(time.Since(began)/heartbeat)
+}
+
 // TestReadsDoNotAllocate checks that reads allocate nothing in the client or the nodes. It also checks that a list of
 // reads causes only a few messages between the nodes. Otherwise garbage collection and system calls would dominate the
-// cost of a read. Allocations made by the engine's periodic timer are not counted.
+// cost of a read. Periodic work is not counted, because a slow machine would do more of it.
 func TestReadsDoNotAllocate(t *testing.T) {
 	c := newClusterWith(t, 3, false, func(cfg *engine.Config) { cfg.Lease = 100 * time.Millisecond })
 	cl := c.dial()
@@ -71,12 +81,10 @@ func TestReadsDoNotAllocate(t *testing.T) {
 				r.read()
 			}
 		}
-		allocated, sent := int64(math.MaxInt64), uint64(math.MaxUint64)
+		allocated, sent := int64(math.MaxInt64), int64(math.MaxInt64)
 		tooMany := func() bool { return allocated > rounds*keys/1000 || sent > rounds*keys/100 }
 		for try := 0; try < 8 && tooMany(); try++ {
-			messages := leader.Group(1).Metrics().MessagesSent
-			readAll() // also warms the buffer pools before allocations are counted
-			sent = min(sent, leader.Group(1).Metrics().MessagesSent-messages)
+			sent = min(sent, messagesOf(leader, readAll)) // also warms the buffer pools before allocations are counted
 			allocated = min(allocated, testalloc.Count(readAll))
 		}
 		t.Logf("mode %d: %d allocations and %d messages for %d lists of %d reads", mode, allocated, sent, rounds, keys)

@@ -14,7 +14,12 @@ import (
 // ignored if the name of any function on its stack contains one of these strings.
 var background = []string{
 	"replica.(*Loop).afterTicks",
+	"engine.(*Node).startDuties",
+	"await.Every",
 	"engine.(*Node).runAdmission",
+	"client.(*search).", // a client asks for the members every second
+	"server.(*Port).control",
+	"fastrpc.init.",           // its clock
 	"transport.(*TCP).accept", // incoming identity polls
 	"transport.(*TCP).decide",
 	"internal/snapshotter.",
@@ -23,6 +28,7 @@ var background = []string{
 	"log/slog.",
 	"sync.(*Pool).pinSlow", // a pool rebuilds its own lists after the collections that Count forces
 	"sync.(*poolChain).pushHead",
+	"runtime.acquireSudog", // the collections also empty the runtime's cache of channel waiters
 	"testalloc.read",
 }
 
@@ -34,21 +40,40 @@ func Count(fn func()) int64 {
 	before := read()
 	fn()
 	after := read()
-	n := after.tiny - before.tiny
-	for stack, objects := range after.byStack {
-		if grown := objects - before.byStack[stack]; grown > 0 && !isBackground(stack) {
-			n += grown
+	var counted, countedBlocks, allBlocks int64
+	for at, objects := range after.bySite {
+		grown := objects - before.bySite[at]
+		if grown == 0 {
+			continue
+		}
+		var blocks int64
+		if at.size == tinyBlockSize {
+			blocks = grown
+		}
+		allBlocks += blocks
+		if !isBackground(at.stack) {
+			counted += grown
+			countedBlocks += blocks
 		}
 	}
-	return n
+	return counted + (after.tiny-before.tiny)*countedBlocks/max(allBlocks, 1)
+}
+
+// tinyBlockSize is the size of the blocks into which the runtime packs small objects without pointers.
+const tinyBlockSize = 16
+
+// site identifies the allocations of one size from one call stack.
+type site struct {
+	stack [32]uintptr
+	size  int64
 }
 
 // reading holds the cumulative allocation counts of the process.
 type reading struct {
-	byStack map[[32]uintptr]int64
+	bySite map[site]int64
 
-	// tiny counts the small objects that the runtime packed into an existing block. The profile misses these, so they
-	// cannot be attributed and all of them are counted.
+	// tiny counts the small objects that the runtime packed into an existing block. The profile has only the object
+	// that started each block, so Count divides the others in the same proportion.
 	tiny int64
 }
 
@@ -62,9 +87,11 @@ func read() reading {
 		records = make([]runtime.MemProfileRecord, n+64)
 		n, ok = runtime.MemProfile(records, true)
 	}
-	r := reading{byStack: make(map[[32]uintptr]int64, n), tiny: int64(tiny[0].Value.Uint64())}
+	r := reading{bySite: make(map[site]int64, n), tiny: int64(tiny[0].Value.Uint64())}
 	for _, record := range records[:n] {
-		r.byStack[record.Stack0] += record.AllocObjects
+		if record.AllocObjects > 0 {
+			r.bySite[site{record.Stack0, record.AllocBytes / record.AllocObjects}] += record.AllocObjects
+		}
 	}
 	return r
 }
