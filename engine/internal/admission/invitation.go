@@ -14,8 +14,8 @@ import (
 // all nodes that it knows. Each member of that group answers, also for as many of the following groups as it can. If a message
 // is lost, the leader begins again when it next polls the waiting node.
 
-// confirmations holds the last group that has confirmed each invitee. It only filters out repeated answers, each of which
-// would start another broadcast.
+// confirmations holds the highest group that has confirmed each invitee. It only filters out repeated answers, each of
+// which would start another broadcast.
 type confirmations struct {
 	mu   sync.Mutex
 	last map[wire.NodeID]wire.GroupID

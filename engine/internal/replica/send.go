@@ -42,8 +42,8 @@ func (l *Loop) dispatchRecords(out *paxos.Output) {
 		l.recorded = out.LastLSN
 		l.timing.voteRecorded(out.Records, w.Submitted)
 	}
-	// Records stop coming when the disk falls behind, but ticks and heartbeats go on causing messages. The core sends
-	// none once the disk has stalled. If the budget runs out earlier, they are dropped, as the network could drop them.
+	// Records stop coming when the disk falls behind, but ticks and heartbeats go on causing messages. If those exhaust
+	// the budget, they are dropped, as the network could drop them.
 	overBudget := len(out.Records) == 0 && l.memory.sync.Part.Overdraft() <= 0
 	for _, m := range out.Messages {
 		if m.Gate == 0 {

@@ -21,7 +21,7 @@ import (
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// Kept is the maximum number of snapshots kept on disk per group. The older ones are fallbacks in case the newest is
+// Kept is the number of snapshots kept on disk per group. The older ones are fallbacks in case the newest is
 // damaged, and are kept only while the log reaches back to them. A replay that has yet to reach a damaged snapshot keeps
 // two more.
 const Kept = 3

@@ -17,7 +17,7 @@ type Job struct {
 	meta    snapshot.Meta
 	body    Body
 	trim    wire.Slot // trim point for the log once the snapshot is durable, or 0
-	damaged uint64    // slot of the damaged snapshot that this one replaces, or 0
+	damaged uint64    // slot of the newest damaged snapshot, or 0
 	all     bool      // trim the log all the way to the snapshot's slot
 	extra   bool      // the snapshot only saves a new version
 	state   int64     // the size of the state, or 0 if it is unknown
