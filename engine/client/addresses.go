@@ -23,12 +23,13 @@ type addressBook struct {
 // entry is what the client has learned about an address in Config.Addrs.
 type entry struct {
 	node       wire.NodeID // the node that answered last, or 0
+	uuid       string      // that node's cluster UUID
 	advertised string      // the address that the node advertised for itself
 	direct     bool        // the cluster advertises this address for exactly one node, so it is not a load balancer's
 	balanced   bool        // different nodes have answered, as they do behind a load balancer
 	foreign    bool        // node belongs to another cluster, so this is not the address of the member with its ID
 	dials      uint        // selects which of a name's addresses the next dial tries first
-	repeats    int         // consecutive redials that reached the same node of the client's cluster
+	repeats    int         // consecutive redials that reached the same node
 }
 
 // reportedMax limits the size of addressBook.reported, and the number of node answers kept during a leader search.
@@ -63,11 +64,12 @@ func (b *addressBook) note(addr string, w *Welcome, uuid string) {
 	if e.node != w.Node {
 		e.balanced, e.repeats = e.balanced || e.node != 0, 0
 	}
-	e.node, e.advertised, e.foreign = w.Node, w.Members[w.Node], uuid != "" && !w.belongsTo(uuid)
-	e.direct = e.advertised == addr && owners[addr] == 1
-	if e.foreign { // this node will never serve the client, so don't wait longer on its connection
+	if e.uuid != w.Founding { // a node of another cluster is another node, even if it has the same ID
+		e.uuid = w.Founding
 		e.repeats = 0
 	}
+	e.node, e.advertised, e.foreign = w.Node, w.Members[w.Node], uuid != "" && !w.belongsTo(uuid)
+	e.direct = e.advertised == addr && owners[addr] == 1
 }
 
 // adopt makes members the current member list and forgets all other advertised addresses. This drops the old addresses

@@ -17,7 +17,7 @@ import (
 // poll holds the latest answer of each node during a search for the leader.
 type poll struct {
 	answers []answer // in the order in which the nodes first answered
-	samples int      // connections that gave their first answer during this poll
+	replies int      // includes repeated answers
 	failed  []string // addresses at which a connection has failed
 
 	// since and round are the time and the round at which the poll started. A long search starts new polls, so that
@@ -40,8 +40,10 @@ type answer struct {
 // can have the same address and ID.
 func (p *poll) add(from *contact, w *Welcome) {
 	a := answer{w, from}
+	p.replies++
 	i := slices.IndexFunc(p.answers, func(b answer) bool {
-		return b.from.addr == from.addr && b.Node == w.Node && !b.excludes(w)
+		sameNode := b.Node == w.Node && b.Founding == w.Founding
+		return b.from == from || b.from.addr == from.addr && sameNode
 	})
 	if i >= 0 {
 		p.answers[i] = a
@@ -119,13 +121,13 @@ func (s *search) decide() bool {
 // pollMax is the longest time that a client waits for a majority of its own cluster while another cluster answers.
 const pollMax = 2 * time.Second
 
-// balancerSamples is the number of connections after which a load balancer has probably reached each working node.
+// balancerSamples is the number of replies after which a load balancer has probably reached each working node.
 const balancerSamples = 24
 
-// sampled reports whether the poll has enough samples to take a node's silence for its absence. A load balancer picks
-// nodes at random, so a few connections may all reach another cluster's node although the client's own cluster works.
+// sampled reports whether the poll has enough replies to take a node's silence for its absence. A load balancer picks
+// nodes at random, so a few replies may all be from another cluster's node although the client's own cluster works.
 func (s *search) sampled(uuid string) bool {
-	return uuid == "" || s.poll.samples >= balancerSamples || !slices.ContainsFunc(s.poll.answers, func(a answer) bool {
+	return uuid == "" || s.poll.replies >= balancerSamples || !slices.ContainsFunc(s.poll.answers, func(a answer) bool {
 		return !a.belongsTo(uuid) && s.book.mayBalance(a.from.addr)
 	})
 }

@@ -363,12 +363,7 @@ func (s *search) ended(p *contact, err error) {
 
 // welcomed handles a node's report of who the leader is.
 func (s *search) welcomed(p *contact, w *Welcome, took time.Duration) {
-	if !p.answered {
-		s.poll.samples++
-	}
-	p.welcome = w
-	p.answered = true
-	s.helloTook = took
+	p.welcome, p.answered, s.helloTook = w, true, took
 	s.answeredAfter(took)
 	delete(s.failures, p.addr)
 	if p == s.current && !s.state.asking() {

@@ -445,11 +445,12 @@ func TestLeftoversBehindBalancerAreIgnored(t *testing.T) {
 func TestReplacedClusterBehindBalancerIsReported(t *testing.T) {
 	for _, nodes := range []wire.NodeID{1, 3} {
 		for seed := range uint64(100) {
-			w := newWorld(t, seed, 50*time.Millisecond)
+			w := newWorld(t, seed, 150*time.Millisecond)
 			w.hideBehindBalancer(nodes)
-			w.backends = w.backends[3:]
+			w.backends = w.backends[3:] // only the other cluster remains
 			w.replaced = true
-			if w.run(w.s.c.Timeout); !w.gaveUp {
+			w.run(w.s.c.Timeout)
+			if !w.gaveUp {
 				w.fail("seed %d: the client keeps searching among %d nodes of another cluster", seed, nodes)
 			}
 		}
@@ -462,14 +463,11 @@ func TestFewRepliesOfABalancerProveNothing(t *testing.T) {
 	c := Config{Cluster: testCluster, Addrs: []string{balancerAddr}}.withDefaults()
 	s := newSearch(&c, func(d time.Duration) time.Duration { return d })
 	s.uuid, s.now, s.round = "own", int64(time.Minute), 10
-	s.state = stateSearching
 	leftover := &Welcome{Node: 1, Leader: 1, Founding: "old", Queries: true, Members: map[wire.NodeID]string{1: "hidden:1"}}
-	for connections := 1; connections <= balancerSamples; connections++ {
-		p := &contact{addr: balancerAddr, closed: true}
-		s.welcomed(p, leftover, 0)
-		s.welcomed(p, leftover, 0) // a second reply on one connection is no new sample
-		if gaveUp := s.decide(); gaveUp != (connections == balancerSamples) {
-			t.Fatalf("after %d connections: gave up: %v", connections, gaveUp)
+	for replies := 1; replies <= balancerSamples; replies++ {
+		s.poll.add(&contact{addr: balancerAddr, closed: true}, leftover)
+		if gaveUp := s.decide(); gaveUp != (replies == balancerSamples) {
+			t.Fatalf("after %d replies: gave up: %v", replies, gaveUp)
 		}
 	}
 }
