@@ -54,7 +54,7 @@ func (r *reader) read() {
 
 // messagesOf returns how many messages the leader of three nodes sends while fn runs, apart from its heartbeats.
 func messagesOf(leader *engine.Node, fn func()) int64 {
-	const followers, heartbeat = 2, 20 * time.Millisecond
+	const followers, heartbeat = 2, 20 * time.Millisecond // the default interval
 	began := time.Now()
 	before := leader.Group(1).Metrics().MessagesSent
 	fn()

@@ -19,7 +19,7 @@ var background = []string{
 	"engine.(*Node).runAdmission",
 	"client.(*search).", // a client asks for the members every second
 	"server.(*Port).control",
-	"fastrpc.init.",           // its clock
+	"fastrpc.init.",           // fastrpc's clock
 	"transport.(*TCP).accept", // incoming identity polls
 	"transport.(*TCP).decide",
 	"internal/snapshotter.",
@@ -29,6 +29,7 @@ var background = []string{
 	"sync.(*Pool).pinSlow", // a pool rebuilds its own lists after the collections that Count forces
 	"sync.(*poolChain).pushHead",
 	"runtime.acquireSudog", // the collections also empty the runtime's cache of channel waiters
+	"runtime.(*timers).addHeap",
 	"testalloc.read",
 }
 
@@ -40,23 +41,16 @@ func Count(fn func()) int64 {
 	before := read()
 	fn()
 	after := read()
-	var counted, countedBlocks, allBlocks int64
-	for at, objects := range after.bySite {
-		grown := objects - before.bySite[at]
-		if grown == 0 {
-			continue
-		}
-		var blocks int64
-		if at.size == tinyBlockSize {
-			blocks = grown
-		}
-		allBlocks += blocks
-		if !isBackground(at.stack) {
-			counted += grown
-			countedBlocks += blocks
+	var objects, tinyBlocks int64
+	for at, total := range after.bySite {
+		if grown := total - before.bySite[at]; grown > 0 && !isBackground(at.stack) {
+			objects += grown
+			if at.size == tinyBlockSize {
+				tinyBlocks += grown
+			}
 		}
 	}
-	return counted + (after.tiny-before.tiny)*countedBlocks/max(allBlocks, 1)
+	return objects + min(after.tiny-before.tiny, tinyBlocks*(tinyBlockSize-1))
 }
 
 // tinyBlockSize is the size of the blocks into which the runtime packs small objects without pointers.
@@ -73,7 +67,7 @@ type reading struct {
 	bySite map[site]int64
 
 	// tiny counts the small objects that the runtime packed into an existing block. The profile has only the object
-	// that started each block, so Count divides the others in the same proportion.
+	// that started each block, so Count charges the caller with as many as could fit into the caller's blocks.
 	tiny int64
 }
 

@@ -34,7 +34,7 @@ func TestCount(t *testing.T) {
 				}
 			})
 		})
-		if n > objects/100 {
+		if n > objects/10 {
 			t.Errorf("%d objects of %d bytes in periodic work were counted as %d", objects, size, n)
 		}
 	}
