@@ -146,6 +146,36 @@ func TestMoveOfGroupLeader(t *testing.T) {
 	statusUntil(t, c.addrs[1], exitOK)
 }
 
+// TestVoterOutsideGroup1 removes a node from group 1 only, and lets it lead group 2. Status must neither report an outage
+// nor deny that the node is a member, which would invite stopping it. It must still report a real outage of group 2.
+func TestVoterOutsideGroup1(t *testing.T) {
+	testlong.Only(t)
+	t.Parallel()
+	c := founders(t, 3, 3)
+	for id := range wire.NodeID(3) {
+		c.start(id+1, "--bootstrap", "--groups", "2")
+	}
+	statusUntil(t, c.addrs[1], exitOK)
+	c.change("[1 2]", "remove", "3", "--group", "1")
+	c.change("[1 3]", "remove", "2", "--group", "2")
+	targets := c.addrs[1] + "," + c.addrs[3]
+	code, out, errs := spawn(t, "transfer", "--to", "3", "--group", "2", "--targets", targets, "--cluster-id", "7",
+		"--timeout", "30s")
+	if code != exitOK {
+		t.Fatalf("transfer: exit %d\n%s%s", code, out, errs)
+	}
+	const outside = "votes in some groups but not in group 1"
+	if s := statusUntil(t, targets, exitAttention); !strings.Contains(fmt.Sprint(s.Notes), outside) {
+		t.Errorf("notes: %q", s.Notes)
+	}
+	code, _, errs = spawn(t, "status", "--may-stop", "3", "--targets", targets, "--cluster-id", "7")
+	if code == exitOK || !strings.Contains(errs, outside) {
+		t.Errorf("--may-stop 3: exit %d\n%s", code, errs)
+	}
+	c.kill(3)
+	statusUntil(t, targets, exitNoWrites)
+}
+
 // TestMembersOfAllGroups checks, with real processes, that status reports a membership change that reached only some
 // groups, and that repeating the command completes it. It also checks that backup and restore preserve every group.
 func TestMembersOfAllGroups(t *testing.T) {

@@ -236,6 +236,8 @@ func (s *Survey) note(c *Conn) string {
 	switch {
 	case c.Node == 0:
 		return fmt.Sprintf("%s does not answer: %s", c.Addr, Why(c.Err))
+	case i < 0 && !c.Foreign(s.UUID) && VotesOutsideGroup1(s.Members, c.Node):
+		return fmt.Sprintf("%s is node %d, which votes in some groups but not in group 1; keep it running", c.Addr, c.Node)
 	case i < 0 || c.Foreign(s.UUID):
 		return fmt.Sprintf("%s is node %d, which is not a member of the cluster", c.Addr, c.Node)
 	}
@@ -244,3 +246,27 @@ func (s *Survey) note(c *Conn) string {
 
 // KnowsMembers reports whether the node has listed its members in a survey. A node that has yet to join cannot.
 func (c *Conn) KnowsMembers() bool { return newer(c.configs, nil) }
+
+// VotesOutsideGroup1 reports whether node id is a voter that a survey misses, because it covers the members of group 1.
+// Only a change of a single group leads to that. All members that answer must list the node, since one may lag behind a
+// removal.
+func VotesOutsideGroup1(members []Replica, id wire.NodeID) bool {
+	hasVoter := func(c engine.GroupsMembers) bool {
+		_, ok := c.Members[id]
+		return ok
+	}
+	listed := false
+	for _, m := range members {
+		if m.Node == id {
+			return false
+		}
+		if m.Err != nil || m.Groups == nil {
+			continue
+		}
+		if !slices.ContainsFunc(m.Groups.Members, hasVoter) {
+			return false
+		}
+		listed = true
+	}
+	return listed
+}

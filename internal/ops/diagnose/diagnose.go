@@ -47,7 +47,8 @@ type Status struct {
 	MayStopOne bool     `json:"may_stop_one"`
 	Unchecked  []string `json:"unchecked,omitempty"` // what could not be checked, and why
 
-	tls       string // the --tls value to use in suggested commands
+	tls       string          // the --tls value to use in suggested commands
+	surveyed  []admin.Replica // the members, as the survey has found them
 	seen      *inspection
 	unsettled bool // a problem may be transient, so it is worth asking the nodes again
 }
@@ -143,6 +144,7 @@ func adminTLS(nodes admin.Nodes, tls string) string {
 // diagnose derives the cluster's state from its members' answers and their health reports. seen may be nil.
 func diagnose(found *admin.Found, seen *inspection, id wire.ClusterID, tls string) *Status {
 	s := &Status{SchemaVersion: 1, Time: time.Now(), Cluster: id, Notes: found.Notes, tls: tls, seen: seen}
+	s.surveyed = found.Members
 	leader, reached := found.Leader()
 	s.Leader = leader
 	chosen := wire.Slot(0)

@@ -20,11 +20,12 @@ func leads(g *engine.GroupsStatus) (n int) {
 }
 
 // leaderless returns the groups that have no leader. A group has a leader if a reachable node claims to lead it, or
-// reports that an unreachable node does.
+// reports that a node leads it which is unreachable or was not asked.
 func leaderless(members []admin.Replica) (none []wire.GroupID) {
 	led, count := map[int]bool{}, 0
 	unreachable := func(id wire.NodeID) bool {
-		return slices.ContainsFunc(members, func(m admin.Replica) bool { return m.Node == id && m.Err != nil })
+		return admin.VotesOutsideGroup1(members, id) ||
+			slices.ContainsFunc(members, func(m admin.Replica) bool { return m.Node == id && m.Err != nil })
 	}
 	for _, m := range members {
 		if m.Err != nil || m.Groups == nil {

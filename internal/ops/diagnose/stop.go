@@ -15,6 +15,10 @@ import (
 // would start again, and whether a quorum remains. Other findings don't count, because their remedy may be a restart.
 func (s *Status) CheckStop(id wire.NodeID) error {
 	m := s.member(id)
+	if m == nil && admin.VotesOutsideGroup1(s.surveyed, id) {
+		return fmt.Errorf("do not stop node %d yet: it votes in some groups but not in group 1, so it cannot be checked; "+
+			"add it to all groups or remove it from all, with 'paxbench members'", id)
+	}
 	if m == nil {
 		return fmt.Errorf("the cluster has no node %d", id)
 	}
