@@ -43,7 +43,8 @@ func (p *poll) add(from *contact, w *Welcome) {
 	p.replies++
 	i := slices.IndexFunc(p.answers, func(b answer) bool {
 		sameNode := b.Node == w.Node && b.Founding == w.Founding
-		return b.from == from || b.from.addr == from.addr && sameNode
+		sameConn := b.from == from // the node may have learned its UUID meanwhile
+		return sameConn || b.from.addr == from.addr && sameNode
 	})
 	if i >= 0 {
 		p.answers[i] = a

@@ -247,9 +247,9 @@ func (s *Survey) note(c *Conn) string {
 // KnowsMembers reports whether the node has listed its members in a survey. A node that has yet to join cannot.
 func (c *Conn) KnowsMembers() bool { return newer(c.configs, nil) }
 
-// VotesOutsideGroup1 reports whether node id is a voter that a survey misses, because it covers the members of group 1.
-// Only a change of a single group leads to that. All members that answer must list the node, since one may lag behind a
-// removal.
+// VotesOutsideGroup1 reports whether node id votes in some group but not in group 1, which only a change of a single
+// group can cause. A survey asks group 1's members, so it misses such a node. All members that answer must list the
+// node, because one may lag behind a removal.
 func VotesOutsideGroup1(members []Replica, id wire.NodeID) bool {
 	hasVoter := func(c engine.GroupsMembers) bool {
 		_, ok := c.Members[id]

@@ -98,16 +98,17 @@ const recheckDelay = time.Second
 
 // Cluster returns the status of the cluster. tls is the value of --tls, as a word for the shell, for suggested commands.
 //
-// If the leader or a majority is unreachable, or a group has no leader, it waits and asks again, because the remaining
-// nodes may not have noticed a failure yet.
+// If the leader or a majority is unreachable, or a group has no leader among the members, it waits and asks again,
+// because the remaining nodes may not have noticed a failure yet.
 func Cluster(ctx context.Context, nodes admin.Nodes, tls string) (*Status, error) {
 	v := admin.Surveyor{Nodes: nodes}
 	survey, err := v.Survey(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if leader, answers := survey.Leader(); leader != 0 && (!answers || !majority(&survey.Found)) ||
-		len(leaderless(survey.Members)) > 0 {
+	leader, answers := survey.Leader()
+	doubtful := leader != 0 && (!answers || !majority(&survey.Found))
+	if doubtful || ledFromOutside(survey.Members) || len(leaderless(survey.Members)) > 0 {
 		survey.Conns.Close()
 		_ = await.Sleep(ctx, recheckDelay) // the survey reports a cancellation
 		if survey, err = v.Survey(ctx); err != nil {

@@ -20,10 +20,10 @@ func leads(g *engine.GroupsStatus) (n int) {
 }
 
 // leaderless returns the groups that have no leader. A group has a leader if a reachable node claims to lead it, or
-// reports that a node leads it which is unreachable or was not asked.
+// names a leader that is unreachable or was not asked.
 func leaderless(members []admin.Replica) (none []wire.GroupID) {
 	led, count := map[int]bool{}, 0
-	unreachable := func(id wire.NodeID) bool {
+	noAnswer := func(id wire.NodeID) bool {
 		return admin.VotesOutsideGroup1(members, id) ||
 			slices.ContainsFunc(members, func(m admin.Replica) bool { return m.Node == id && m.Err != nil })
 	}
@@ -33,7 +33,7 @@ func leaderless(members []admin.Replica) (none []wire.GroupID) {
 		}
 		count = max(count, len(m.Groups.Leaders))
 		for g, leader := range m.Groups.Leaders {
-			if leader == m.Node || leader != 0 && unreachable(leader) {
+			if leader == m.Node || leader != 0 && noAnswer(leader) {
 				led[g] = true
 			}
 		}
@@ -44,6 +44,14 @@ func leaderless(members []admin.Replica) (none []wire.GroupID) {
 		}
 	}
 	return none
+}
+
+// ledFromOutside reports whether a member names a leader that the survey has not asked.
+func ledFromOutside(members []admin.Replica) bool {
+	outside := func(id wire.NodeID) bool { return admin.VotesOutsideGroup1(members, id) }
+	return slices.ContainsFunc(members, func(m admin.Replica) bool {
+		return m.Groups != nil && slices.ContainsFunc(m.Groups.Leaders, outside)
+	})
 }
 
 // summarizeGroups combines the members' reports about their groups. It returns nil if the cluster has a single group.

@@ -50,7 +50,8 @@ func Count(fn func()) int64 {
 			}
 		}
 	}
-	return objects + min(after.tiny-before.tiny, tinyBlocks*(tinyBlockSize-1))
+	room := tinyBlocks * (tinyBlockSize - 1) // each further object takes at least one byte
+	return objects + min(after.tiny-before.tiny, room)
 }
 
 // tinyBlockSize is the size of the blocks into which the runtime packs small objects without pointers.
