@@ -16,12 +16,13 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// ensure makes a change in one group.
-func ensure(c *rig.Cluster, g wire.GroupID, ch paxos.Change) {
+// ensure makes a change in one group through the node via, which must stay a member. The leader would not do, because it
+// may be a node that an earlier change has just removed.
+func ensure(c *rig.Cluster, via wire.NodeID, g wire.GroupID, ch paxos.Change) {
 	c.T.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	_, err := c.LeaderOf(g).Group(g).EnsureMembers(ctx, ch)
+	_, err := c.Nodes[via].Group(g).EnsureMembers(ctx, ch)
 	c.Must(err)
 }
 
@@ -37,9 +38,12 @@ func withoutFullMember(t *testing.T, tcp bool, config func(*engine.Config)) *rig
 	if tcp {
 		c.AwaitUUID()
 	}
-	ensure(c, 2, paxos.Change{Remove: 1})
-	ensure(c, 3, paxos.Change{Remove: 2})
-	ensure(c, 3, paxos.Change{Remove: 3})
+	for _, n := range c.Nodes { // a leader refuses a removal unless the remaining nodes answer in that group
+		testcluster.Eventually(t, "a ready node", func() bool { return n.Ready() == nil })
+	}
+	ensure(c, 2, 2, paxos.Change{Remove: 1})
+	ensure(c, 1, 3, paxos.Change{Remove: 2})
+	ensure(c, 1, 3, paxos.Change{Remove: 3})
 	testcluster.Eventually(t, "node 1 as the leader", func() bool { return rig.ID(c.Leader()) == 1 })
 	return c
 }
@@ -67,11 +71,11 @@ func testVoterOfAnotherGroupIsNotInvited(t *testing.T) {
 	_, err := c.Open(4, true, nil)
 	c.Must(err)
 	joiner := wire.Member{Node: 4, Addr: "node-4"}
-	ensure(c, 1, paxos.Change{Add: joiner, ReadReplica: true})
+	ensure(c, 1, 1, paxos.Change{Add: joiner, ReadReplica: true})
 	if got := invitations(); got != 1 {
 		t.Errorf("%d invitations for a node that votes in no group, want 1", got)
 	}
-	ensure(c, 2, paxos.Change{Add: joiner})
+	ensure(c, 2, 2, paxos.Change{Add: joiner})
 	if got := invitations(); got != 0 {
 		t.Errorf("%d invitations for a voter of group 2, want none", got)
 	}
