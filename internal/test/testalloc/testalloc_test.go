@@ -17,7 +17,7 @@ func allocate(objects, size int) {
 	}
 }
 
-// TestCount checks that Count finds the caller's objects and ignores those of periodic work, whatever their size.
+// TestCount checks that Count finds the caller's allocations and ignores periodic allocations, whatever their size.
 // Otherwise a test of allocations could not fail, or would fail on a slow machine.
 func TestCount(t *testing.T) {
 	const objects = 1000
