@@ -192,7 +192,7 @@ func (m *memory) reclaim() {
 	}
 }
 
-// orderStep is the most records that one query or command sorts, which takes tens of milliseconds.
+// orderStep is the most records that one query or command sorts, which takes about ten milliseconds.
 const orderStep = 8192
 
 // sort implements store.
@@ -209,20 +209,12 @@ func (m *memory) sort(deleted bool, n int) bool {
 		}
 		batch = append(batch, s.end)
 		if len(batch) == searchBatch {
-			m.insert(&s.order, batch)
+			s.insertKeys(&m.records, batch)
 			batch = batch[:0]
 		}
 	}
-	m.insert(&s.order, batch)
+	s.insertKeys(&m.records, batch)
 	return s.end == m.records.len()
-}
-
-// insert adds up to searchBatch positions to a key order.
-func (m *memory) insert(o *order, positions []int) {
-	o.prefetch(&m.records, positions)
-	for _, pos := range positions {
-		o.set(pos, true, m.before(m.records.at(pos).key()))
-	}
 }
 
 func btoi(b bool) int {

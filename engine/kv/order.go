@@ -31,19 +31,23 @@ func (o *order) set(pos int, listed bool, before func(uint32) bool) {
 		o.leaves = append(o.leaves, []uint32{uint32(pos)})
 		return
 	}
-	var i, j int
 	if listed {
-		i, j = o.seek(before)
-		o.leaves[i] = slices.Insert(o.leaves[i], j, uint32(pos))
-	} else {
-		i = o.seekLeaf(before)
-		j = slices.Index(o.leaves[i], uint32(pos)) // a binary search would miss the cache at each record
-		o.leaves[i] = slices.Delete(o.leaves[i], j, j+1)
+		leaf, at := o.seek(before)
+		o.insertAt(leaf, at, uint32(pos))
+		return
 	}
-	switch leaf := o.leaves[i]; len(leaf) {
-	case 0:
+	i := o.seekLeaf(before)
+	j := slices.Index(o.leaves[i], uint32(pos)) // a binary search would miss the cache at each record
+	o.leaves[i] = slices.Delete(o.leaves[i], j, j+1)
+	if len(o.leaves[i]) == 0 {
 		o.leaves = slices.Delete(o.leaves, i, i+1)
-	case orderLeafMax:
+	}
+}
+
+// insertAt inserts pos at place j of leaf i, and splits that leaf if it is then full.
+func (o *order) insertAt(i, j int, pos uint32) {
+	o.leaves[i] = slices.Insert(o.leaves[i], j, pos)
+	if leaf := o.leaves[i]; len(leaf) == orderLeafMax {
 		o.leaves[i] = leaf[:orderLeafMax/2]
 		o.leaves = slices.Insert(o.leaves, i+1, slices.Clone(leaf[orderLeafMax/2:]))
 	}
