@@ -44,12 +44,12 @@ func (o *order) set(pos int, listed bool, before func(uint32) bool) {
 	}
 }
 
-// insertAt inserts pos at place j of leaf i, and splits that leaf if it is then full.
-func (o *order) insertAt(i, j int, pos uint32) {
-	o.leaves[i] = slices.Insert(o.leaves[i], j, pos)
-	if leaf := o.leaves[i]; len(leaf) == orderLeafMax {
-		o.leaves[i] = leaf[:orderLeafMax/2]
-		o.leaves = slices.Insert(o.leaves, i+1, slices.Clone(leaf[orderLeafMax/2:]))
+// insertAt inserts pos at a place that a search has found, and splits the leaf if it is then full.
+func (o *order) insertAt(leaf, at int, pos uint32) {
+	o.leaves[leaf] = slices.Insert(o.leaves[leaf], at, pos)
+	if list := o.leaves[leaf]; len(list) == orderLeafMax {
+		o.leaves[leaf] = list[:orderLeafMax/2]
+		o.leaves = slices.Insert(o.leaves, leaf+1, slices.Clone(list[orderLeafMax/2:]))
 	}
 }
 

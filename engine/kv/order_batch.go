@@ -5,10 +5,11 @@ import (
 	"slices"
 )
 
-// In a large store, most steps of a search in the order miss the cache three times: for the position, for its row and for
-// its record. Each load depends on the one before. Searching for several keys in lockstep lets their misses overlap.
+// In a large store, most steps of a search in the order miss the cache three times: for the position, for its row and
+// for its record. Each load depends on the one before. Searching for several keys in lockstep overlaps their misses.
 
-// searchBatch is the number of keys that are searched for at a time.
+// searchBatch is the number of keys that are searched for at a time. It must not exceed orderLeafMax/2, so that a batch
+// splits a leaf at most once.
 const searchBatch = 32
 
 // search is a binary search for the place of a new key, first among the leaves and then within one.
@@ -16,9 +17,11 @@ type search struct {
 	key       []byte
 	pos       uint32 // the position of key
 	leaf      int    // the key's leaf, or -1 while the search is among the leaves
-	low, high int    // the range that remains; both are the key's place in its leaf at the end
+	low, high int    // the remaining range; when the search ends, both are the key's index in its leaf
 	probe     uint32 // the position in the middle of the range
 }
+
+func (s *search) middle() int { return (s.low + s.high) / 2 }
 
 // insertKeys adds up to searchBatch positions to an order of keys.
 func (o *order) insertKeys(m *records, positions []int) {
@@ -36,7 +39,7 @@ func (o *order) insertKeys(m *records, positions []int) {
 	}
 	o.searchAll(m, all)
 
-	// The greatest key goes first, because an insertion would move the places of all greater keys.
+	// An insertion shifts only the places after it, so descending order keeps the remaining places valid.
 	slices.SortFunc(all, func(a, b search) int { return bytes.Compare(b.key, a.key) })
 	for _, s := range all {
 		leaf, at := s.leaf, s.low
@@ -48,7 +51,7 @@ func (o *order) insertKeys(m *records, positions []int) {
 	}
 }
 
-// searchAll runs up to searchBatch searches to their end, and may reorder them.
+// searchAll finds the places that seek would find, for up to searchBatch searches. It may reorder them.
 func (o *order) searchAll(m *records, all []search) {
 	var probed [searchBatch]record
 	for open := o.nextProbes(all); len(open) > 0; open = o.nextProbes(open) {
@@ -61,17 +64,16 @@ func (o *order) searchAll(m *records, all []search) {
 		}
 		for i := range open {
 			s := &open[i]
-			middle := (s.low + s.high) / 2
 			if bytes.Compare(probed[i].key(), s.key) < 0 {
-				s.low = middle + 1
+				s.low = s.middle() + 1
 			} else {
-				s.high = middle
+				s.high = s.middle()
 			}
 		}
 	}
 }
 
-// nextProbes sets the next probe of each search. It moves the searches that have ended to the back, and returns the others.
+// nextProbes sets the next probe of each search. It moves the ended searches to the back, and returns the others.
 func (o *order) nextProbes(open []search) []search {
 	for i := len(open) - 1; i >= 0; i-- {
 		s := &open[i]
@@ -80,16 +82,16 @@ func (o *order) nextProbes(open []search) []search {
 			s.low = 0
 			s.high = len(o.leaves[s.leaf])
 		}
-		middle := (s.low + s.high) / 2
 		switch {
 		case s.low == s.high:
 			last := len(open) - 1
 			open[i], open[last] = open[last], open[i]
 			open = open[:last]
 		case s.leaf < 0:
-			s.probe = o.leaves[middle][len(o.leaves[middle])-1]
+			leaf := o.leaves[s.middle()]
+			s.probe = leaf[len(leaf)-1]
 		default:
-			s.probe = o.leaves[s.leaf][middle]
+			s.probe = o.leaves[s.leaf][s.middle()]
 		}
 	}
 	return open
