@@ -91,9 +91,9 @@ const (
 )
 
 // WatchFrom is like Watch, but also yields positions, and can resume from one. Without a position, it first yields the
-// keys that have a value. With one, it first yields those that were written or deleted since. The first position marks
-// the end of that listing. Another follows each burst of changes, and one every few seconds while the caller keeps up.
-// A position never falls inside a transaction.
+// keys that have a value, and the first position marks the end of that listing. With one, it first yields the keys that
+// were written or deleted since, and may yield positions before it has caught up. A position follows each burst of
+// changes, and one comes every few seconds while the caller keeps up. None falls inside a transaction.
 //
 // A position is valid at every node, and for the same prefix only. A resumed watch may yield a state again that was
 // yielded around the position, so ignore a version that is not above the last one. On a custom engine.Transport, a
