@@ -1,7 +1,7 @@
 // This file pins the tools of 'make lint', which are not dependencies of the library.
 module github.com/paxbench/paxbench
 
-go 1.26.0
+go 1.27.0
 
 tool honnef.co/go/tools/cmd/staticcheck
 

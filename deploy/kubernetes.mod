@@ -1,7 +1,7 @@
 // What manifests.go needs. It is no part of the module that people import.
 module github.com/paxbench/paxbench
 
-go 1.26.0
+go 1.27.0
 
 require (
 	k8s.io/api v0.37.4

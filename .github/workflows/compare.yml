@@ -23,7 +23,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x # go-version-file would select 1.26.0
+          go-version: 1.27.x # go-version-file would select 1.27.0
           check-latest: true
       - name: compare base and head
         env:

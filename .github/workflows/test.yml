@@ -19,7 +19,7 @@ jobs:
           fetch-depth: 0 # the upgrade and compatibility tests build the released commits
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x # go-version-file would select 1.26.0
+          go-version: 1.27.x # go-version-file would select 1.27.0
           check-latest: true
       # The tests of hosts and power loss need root. The variables are named, because sudo-rs ignores -E.
       - run: sudo env "CI=$CI" "HOME=$HOME" "PATH=$PATH" GOTOOLCHAIN=local "CHROMIUM=$CHROMIUM" .ci/run
@@ -41,7 +41,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x # go-version-file would select 1.26.0
+          go-version: 1.27.x # go-version-file would select 1.27.0
           check-latest: true
       - run: sudo env "CI=$CI" "HOME=$HOME" "PATH=$PATH" GOTOOLCHAIN=local .ci/nightly --job ${{ matrix.job }}
       - if: ${{ !cancelled() }}
