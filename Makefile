@@ -171,10 +171,10 @@ peers-test: ## test the module bench/peers with real processes
 # errors name the same versions. "go install" refuses etcd, whose go.mod has replace directives.
 systems: ## install etcd, NATS, ZooKeeper and their adapters, for paxbench run --system; see docs/benchmark/systems.md
 	$(GO) install -C bench/systems ./cmd/...
-	$(GO) install github.com/nats-io/nats-server/v2@v2.15.3
+	$(GO) install github.com/nats-io/nats-server/v2@v2.15.4
 	@bin=$$($(GO) env GOBIN); bin=$${bin:-$$($(GO) env GOPATH | cut -d: -f1)/bin}; \
 	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; cd "$$dir"; echo "building $$bin/etcd"; \
-	{ $(GO) mod init etcd && $(GO) get go.etcd.io/etcd/server/v3@v3.7.4; } >log 2>&1 || { cat log; exit 1; }; \
+	{ $(GO) mod init etcd && $(GO) get go.etcd.io/etcd/server/v3@v3.7.5; } >log 2>&1 || { cat log; exit 1; }; \
 	$(GO) build -o "$$bin/etcd" go.etcd.io/etcd/server/v3
 	@if [ -n "$${ZOOKEEPER_HOME-}" ] || [ -e /usr/share/java/zookeeper.jar ]; then :; \
 	elif [ "$$EUID" = 0 ] && command -v apt-get >/dev/null; then \

@@ -4,7 +4,7 @@ module github.com/paxbench/paxbench
 go 1.27.0
 
 require (
-	k8s.io/api v0.37.4
+	k8s.io/api v0.38.0
 	sigs.k8s.io/yaml v1.6.0
 )
 

@@ -22,7 +22,7 @@ import (
 )
 
 // install builds the server in a temporary module. "go install" refuses it, because its go.mod has replace directives.
-const install = `(cd "$(mktemp -d)" && go mod init etcd && go get go.etcd.io/etcd/server/v3@v3.7.4 && ` +
+const install = `(cd "$(mktemp -d)" && go mod init etcd && go get go.etcd.io/etcd/server/v3@v3.7.5 && ` +
 	`go build -o "$(go env GOPATH)/bin/etcd" go.etcd.io/etcd/server/v3)`
 
 const (

@@ -20,7 +20,7 @@ import (
 	"github.com/paxbench/paxbench/bench/systems/internal/login"
 )
 
-const install = "go install github.com/nats-io/nats-server/v2@v2.15.3"
+const install = "go install github.com/nats-io/nats-server/v2@v2.15.4"
 
 // By default, a client needs minutes to notice a hung server and pauses for two seconds before it reconnects. Both
 // would be measured as an outage.
