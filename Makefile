@@ -192,18 +192,12 @@ systems-test: ## test the adapters against real servers, about four minutes; nee
 actionlint: ## the workflows of .github (pinned; fetched on first use)
 	$(ACTIONLINT)
 
-# Before Go 1.27 the end of -fuzztime itself may be reported as a failure, "context deadline exceeded"
-# (go.dev/issue/75804). A finding always names the file that the failing input was written to.
 fuzz: export TEST_LONG := 1
 fuzz: ## every fuzz target for FUZZTIME=30s each
-	@log=$$(mktemp); trap 'rm -f $$log' EXIT; \
-	grep -rHoE --include='*_test.go' '^func Fuzz[A-Za-z0-9_]*' . | sort | while IFS=: read -r file decl; do \
+	@grep -rHoE --include='*_test.go' '^func Fuzz[A-Za-z0-9_]*' . | sort | while IFS=: read -r file decl; do \
 	  target=$${decl#func }; \
 	  echo "== $$(dirname $$file) $$target"; \
-	  if ! $(GO) test -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 1s $$(dirname $$file) </dev/null 2>&1 | tee $$log; then \
-	    grep -q 'context deadline exceeded' $$log && ! grep -q 'Failing input' $$log || exit 1; \
-	    echo "the engine ran out of time; no finding"; \
-	  fi; \
+	  $(GO) test -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 1s $$(dirname $$file) </dev/null; \
 	done
 
 sim: ## simulated clusters with faults: SEEDS=10000 new schedules, or those from SEED=n on, or SEED=n REPLAY=1 one again with its trace; SIMFLAGS=--beyond for losses beyond survival
