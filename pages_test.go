@@ -117,7 +117,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 func TestPagesShowCompiledCode(t *testing.T) {
 	lines := func(text string) string {
 		var all []string
-		for _, line := range strings.Split(text, "\n") {
+		for line := range strings.SplitSeq(text, "\n") {
 			all = append(all, strings.TrimSpace(line))
 		}
 		return strings.Join(all, "\n")

@@ -55,7 +55,7 @@ func ParseAxis(text string) (Axis, error) {
 		separator = ";"
 	}
 	a := Axis{Name: name}
-	for _, v := range strings.Split(list, separator) {
+	for v := range strings.SplitSeq(list, separator) {
 		v = strings.TrimSpace(v)
 		if slices.Contains(a.Values, v) {
 			return Axis{}, fmt.Errorf("%s=%s is listed twice", name, v)

@@ -148,7 +148,7 @@ func runParts(t *testing.T, c Config, sm SM) (*Result, []Interval) {
 			t.Fatal(err)
 		}
 	}
-	for n := 0; n < 20; n++ {
+	for n := range 20 {
 		for i := range parts {
 			if n < len(pulses[i]) {
 				if err := gather.Pulse(pulses[i][n]); err != nil {

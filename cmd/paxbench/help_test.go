@@ -46,7 +46,7 @@ func rehearse(args ...string) (begins bool, messages string) {
 func examples(t *testing.T, cmd *cobra.Command) (lines [][]string) {
 	t.Helper()
 	shell := regexp.MustCompile(` (<|>|&&|\|) .*`)
-	for _, line := range strings.Split(strings.ReplaceAll(cmd.Example, "\\\n", " "), "\n") {
+	for line := range strings.SplitSeq(strings.ReplaceAll(cmd.Example, "\\\n", " "), "\n") {
 		args, err := cli.Words(shell.ReplaceAllString(line, ""))
 		if err != nil {
 			t.Errorf("%s: %q: %v", cmd.CommandPath(), line, err)

@@ -457,7 +457,7 @@ func TestServeAndLoad(t *testing.T) {
 	}
 	for _, s := range servers {
 		s.end(t)
-		for _, line := range strings.Split(strings.TrimSpace(s.log.String()), "\n") {
+		for line := range strings.SplitSeq(strings.TrimSpace(s.log.String()), "\n") {
 			if !json.Valid([]byte(line)) {
 				t.Errorf("not a line of a JSON log: %s", line)
 			}

@@ -22,7 +22,7 @@ func shown(t *testing.T, file string) (lines []string) {
 	}
 	inside := false
 	joined := strings.ReplaceAll(string(text), "\\\n", "") // as the shell does
-	for _, line := range strings.Split(joined, "\n") {
+	for line := range strings.SplitSeq(joined, "\n") {
 		switch {
 		case line == "```sh":
 			inside = true

@@ -291,7 +291,7 @@ func TestPrecedence(t *testing.T) {
 	code, second, errs := call(nil, "run", "--config", again, "--print-config")
 	strip := func(s string) string {
 		var lines []string
-		for _, line := range strings.Split(s, "\n") {
+		for line := range strings.SplitSeq(s, "\n") {
 			line, _, _ = strings.Cut(line, " # ")
 			lines = append(lines, line)
 		}

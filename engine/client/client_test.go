@@ -39,16 +39,14 @@ func testConcurrentCommandsGetTheirOwnResults(t *testing.T) {
 	x := newCollector()
 	var wg sync.WaitGroup
 	for g := range 8 {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			for i := range 500 {
 				if i%10 == 0 {
 					mustDo(t, c, "do-"+name(g*1000+i))
 				}
 				x.propose(t, c, name(g*1000+i))
 			}
-		}()
+		})
 	}
 	wg.Wait()
 	if ok, _, _ := x.check(t, f); ok != 4000 {

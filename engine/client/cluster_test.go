@@ -131,9 +131,7 @@ func TestCountersSurviveLeaderChanges(t *testing.T) {
 	var wg sync.WaitGroup
 	for w := range workers {
 		cl := c.dial()
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			key := fmt.Appendf(nil, "counter-%d", w)
 			for !stop.Load() {
 				p, err := cl.Do(context.Background(), kv.AppendIncr(nil, key, 1))
@@ -158,7 +156,7 @@ func TestCountersSurviveLeaderChanges(t *testing.T) {
 					}
 				}
 			}
-		}()
+		})
 	}
 	for range 4 {
 		time.Sleep(300 * time.Millisecond)

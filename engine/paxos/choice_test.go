@@ -142,7 +142,7 @@ func TestFastQuorums(t *testing.T) {
 // pair, a vote at the fast ballot would not be a valid promise for the classic ballot.
 func TestBallotPairs(t *testing.T) {
 	var last wire.Ballot
-	for above := uint32(0); above < 2000; above++ {
+	for above := range uint32(2000) {
 		for _, n := range []wire.NodeID{1, 2, 63, 64, 1000} {
 			bs := ballots{self: n, pairs: true}
 			b := bs.above(above)

@@ -183,12 +183,12 @@ func ParseName(name string) (g wire.GroupID, s wire.Slot, ok bool) {
 // parsePartName is the inverse of partName.
 func parsePartName(name string) (g wire.GroupID, s wire.Slot, total uint64, ok bool) {
 	base, isPart := strings.CutSuffix(name, partSuffix)
-	cut := strings.LastIndexByte(base, '-')
-	if !isPart || cut < 0 {
+	finalName, size, found := strings.CutLast(base, "-")
+	if !isPart || !found {
 		return 0, 0, 0, false
 	}
-	g, s, ok = ParseName(base[:cut])
-	total, err := strconv.ParseUint(base[cut+1:], 10, 64)
+	g, s, ok = ParseName(finalName)
+	total, err := strconv.ParseUint(size, 10, 64)
 	return g, s, total, ok && err == nil && name == partName(g, s, total)
 }
 

@@ -37,11 +37,9 @@ func (t *TCP) CheckLink(ctx context.Context, id wire.NodeID) LinkState {
 			s.Err = fmt.Errorf("a new connection fails: %w", err)
 		}
 	}
-	var theirs *DeniedError
-	var ours *rejection
-	if errors.As(s.Err, &theirs) {
+	if theirs, ok := errors.AsType[*DeniedError](s.Err); ok {
 		s.Reason = theirs.Reason.String()
-	} else if errors.As(s.Err, &ours) {
+	} else if ours, ok := errors.AsType[*rejection](s.Err); ok {
 		s.Reason = ours.reason.String()
 	}
 	return s

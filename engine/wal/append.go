@@ -48,8 +48,7 @@ func (l *Log) Append(recs []wire.Record) (wire.LSN, error) {
 
 // partial sets the Written field of err if it is a *FullError, and returns err.
 func partial(err error, written int) error {
-	var full *FullError
-	if errors.As(err, &full) {
+	if full, ok := errors.AsType[*FullError](err); ok {
 		full.Written = written
 	}
 	return err

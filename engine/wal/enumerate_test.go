@@ -353,8 +353,7 @@ func (r *run) finished(err error, f failure) error {
 		return nil
 	}
 	answer := f.err
-	var part *vfs.PartialError
-	if errors.As(answer, &part) {
+	if part, ok := errors.AsType[*vfs.PartialError](answer); ok {
 		answer = part.Err
 	}
 	if !errors.Is(err, answer) {

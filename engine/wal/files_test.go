@@ -82,8 +82,7 @@ func TestForeignSegments(t *testing.T) {
 			mixed := m.Clone()
 			mixed.WriteFile(segmentFile(id), p)
 			_, _, err = openReplay(memConfig(mixed))
-			var ce *CorruptError
-			if !errors.As(err, &ce) {
+			if _, ok := errors.AsType[*CorruptError](err); !ok {
 				t.Errorf("segment %d of node %d, cluster %x: %v", id, c.Node, c.Cluster, err)
 			}
 		}

@@ -148,8 +148,7 @@ func (m *segmentRepairer) unrepairable(err error) error {
 	e := &UnrepairableError{File: m.s.name, Offset: m.w.off, Reason: err.Error(), Err: err,
 		Missing: fmt.Sprintf("the records starting at LSN %d are needed, "+
 			"but none in the %d other directories match this log's checksums", m.w.next, len(m.r.c.From))}
-	var corrupt *CorruptError
-	if errors.As(err, &corrupt) {
+	if corrupt, ok := errors.AsType[*CorruptError](err); ok {
 		e.File, e.Offset, e.Reason = corrupt.File, corrupt.Offset, corrupt.Reason
 	}
 	return e

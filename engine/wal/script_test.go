@@ -126,7 +126,7 @@ func (r *run) give(recs ...wire.Record) error {
 	defer releaseAll(recs)
 	_, err := r.l.Append(recs)
 	left := recs
-	for tries := 0; tries < 4; tries++ {
+	for range 4 {
 		var full *FullError
 		if !errors.As(err, &full) {
 			break

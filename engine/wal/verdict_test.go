@@ -74,7 +74,7 @@ func TestEveryByteFlipped(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	refused, cut := 0, 0
 	for id := uint64(1); id <= 2; id++ {
-		for off := int64(0); off < segmentBytesMin; off++ {
+		for off := range int64(segmentBytesMin) {
 			bit := byte(1) << rng.IntN(8)
 			damaged := m.Clone()
 			damaged.Corrupt(segmentFile(id), func(p []byte) []byte { p[off] ^= bit; return p })

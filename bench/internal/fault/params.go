@@ -158,7 +158,7 @@ func (p *Params) String() string {
 }
 
 func (k *kind) parseParams(p *Params, text string) error {
-	for _, pair := range strings.Split(text, ",") {
+	for pair := range strings.SplitSeq(text, ",") {
 		name, value, ok := strings.Cut(pair, "=")
 		if !ok {
 			return fmt.Errorf("parameter %q: no '='", pair)

@@ -52,7 +52,7 @@ func (k *kind) parseTarget(text string) (string, error) {
 
 func parseNodes(text string) ([]wire.NodeID, error) {
 	var nodes []wire.NodeID
-	for _, part := range strings.Split(text, "/") {
+	for part := range strings.SplitSeq(text, "/") {
 		n, err := strconv.ParseUint(strings.TrimPrefix(part, "node"), 10, 32)
 		if err != nil || n == 0 {
 			return nil, fmt.Errorf("unknown target %q; there are %s", text, targetForm)

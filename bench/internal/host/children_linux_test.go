@@ -95,7 +95,7 @@ func init() {
 // TestEnvironment checks that a node with CleanEnv gets none of the user's settings, and that any other program keeps
 // the variables that it may need.
 func TestEnvironment(t *testing.T) {
-	for _, name := range strings.Fields("ETCD_WAL_DIR http_proxy LANG LC_ALL PAXBENCH_WINDOW JAVA_HOME") {
+	for name := range strings.FieldsSeq("ETCD_WAL_DIR http_proxy LANG LC_ALL PAXBENCH_WINDOW JAVA_HOME") {
 		t.Setenv(name, "C")
 	}
 	const script = `echo $ETCD_WAL_DIR,$http_proxy,$LANG,$LC_ALL,$PAXBENCH_WINDOW,$JAVA_HOME,$ADDED`

@@ -51,8 +51,7 @@ func must(t *testing.T, err error) {
 func TestExpiryAndRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := watch(t)
-		time.Sleep(70 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(70 * time.Second)
 		if s, _, _ := w.Status(); s.Problem == "" || w.log.With("level=ERROR") != 1 {
 			t.Errorf("after the expiry: %+v, and %d errors in the log", s, w.log.With("level=ERROR"))
 		}

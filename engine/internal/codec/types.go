@@ -157,7 +157,7 @@ const layoutDepthMax = 4
 // lostFields returns the paths of the exported fields in t's Layout that other lacks, or has with another kind.
 func (t Type) lostFields(other Type) (paths []string) {
 	kept := strings.Fields(other.Layout)
-	for _, f := range strings.Fields(t.Layout) {
+	for f := range strings.FieldsSeq(t.Layout) {
 		if f[0] == '.' && !slices.Contains(kept, f) {
 			path, _, _ := strings.Cut(f, ":")
 			paths = append(paths, path)

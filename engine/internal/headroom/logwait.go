@@ -44,8 +44,7 @@ const waitingOver = time.Second
 
 // Blocked records that a log write failed with the transient error err.
 func (w *LogWait) Blocked(err error) {
-	var full *wal.FullError
-	if errors.As(err, &full) {
+	if full, ok := errors.AsType[*wal.FullError](err); ok {
 		err = full.Err // log only the cause, because the text of FullError would repeat it
 	}
 	s := &shortage{cause: transient.Of(err), err: err, since: w.Now()}

@@ -153,7 +153,7 @@ const protocolGroups = "groups="
 
 // groupsOf returns the number of groups recorded in a string from Settings.protocol, or 1 if none is recorded.
 func groupsOf(protocol string) int {
-	for _, w := range strings.Fields(protocol) {
+	for w := range strings.FieldsSeq(protocol) {
 		if n, ok := strings.CutPrefix(w, protocolGroups); ok {
 			groups, _ := strconv.Atoi(n)
 			return groups
@@ -193,7 +193,7 @@ func (c Settings) asLogged(id wal.Identity) Settings {
 	for _, m := range id.Members {
 		c.Members[m] = ""
 	}
-	for _, word := range strings.Fields(id.Protocol) {
+	for word := range strings.FieldsSeq(id.Protocol) {
 		if m, err := paxos.ParseMode(word); err == nil {
 			c.Mode = m
 		} else if q, err := paxos.ParseQuorums(word); err == nil {

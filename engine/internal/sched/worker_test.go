@@ -174,8 +174,8 @@ func TestRunHere(t *testing.T) {
 			t.Errorf("calls before RunHere returned: %v", log)
 		}
 		s.workers[1].mu.Unlock()
-		time.Sleep(2 * time.Second)
-		if synctest.Wait(); alone.timers != 1 {
+		synctest.Sleep(2 * time.Second)
+		if alone.timers != 1 {
 			t.Errorf("%d steps for the new deadline", alone.timers)
 		}
 

@@ -182,8 +182,7 @@ func (k *Keeper) Latest() (*snapshot.File, error) {
 		return f, err
 	}
 	var refused []error
-	var all *snapshot.AllRefusedError
-	if errors.As(err, &all) {
+	if all, ok := errors.AsType[*snapshot.AllRefusedError](err); ok {
 		refused = all.Refused
 	} else if err == nil {
 		refused = f.Refused

@@ -99,8 +99,7 @@ func TestFirstListingIsReady(t *testing.T) {
 		fill(t, Local(cluster.Nodes[1]).groups[0], 20_000, PutOptions{})
 		cluster.Stop(3)
 		cluster.Start(3)
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Second)
 		for id, node := range cluster.Nodes {
 			p := must(node.Group(1).QueryStale(t.Context(), kv.AppendQueryLive(nil, []byte("k1999"), nil, 0, 0)))
 			if page := must(kv.DecodeRangePage(p)); len(page.Rows) != 11 {

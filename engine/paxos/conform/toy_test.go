@@ -58,8 +58,7 @@ func TestMistakesAreFound(t *testing.T) {
 			found := false
 			for _, c := range conform.Cases() {
 				err := conform.Run(c, func(n int) conform.Cluster { return toy.New(n, m) })
-				var e *conform.Error
-				if errors.As(err, &e) {
+				if e, ok := errors.AsType[*conform.Error](err); ok {
 					failed = append(failed, e.Case)
 					if e.Case == caught[m] {
 						found = true

@@ -100,7 +100,7 @@ func TestPublishedFlaw(t *testing.T) {
 		m[2].counter = 3
 		m[2].Acquire()
 		m[2].Tick(now)
-		for i := 0; i < 2; i++ { // node 3 answers node 2's Prepare, then its Propose
+		for range 2 { // node 3 answers node 2's Prepare, then its Propose
 			for _, o := range m[2].Output() {
 				if o.To == 3 {
 					m[3].Step(&o.M)

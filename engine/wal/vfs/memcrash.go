@@ -25,7 +25,7 @@ const (
 // Losses returns every kind of power loss.
 func Losses() []Loss {
 	var all []Loss
-	for l := LoseAll; l < lossEnd; l++ {
+	for l := range lossEnd {
 		all = append(all, l)
 	}
 	return all

@@ -16,7 +16,7 @@ import (
 // ParsePeers parses a list of the form 1=host:port,2=host:port.
 func ParsePeers(text string) (map[wire.NodeID]string, error) {
 	peers := map[wire.NodeID]string{}
-	for _, part := range strings.Split(text, ",") {
+	for part := range strings.SplitSeq(text, ",") {
 		id, addr, ok := strings.Cut(strings.TrimSpace(part), "=")
 		if !ok {
 			return nil, fmt.Errorf("%q: no '='; the form is 1=host:port,2=host:port", part)

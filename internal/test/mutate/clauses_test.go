@@ -77,7 +77,7 @@ func instrument(tmp string) (all []mutant) {
 		replace[file] = fmt.Sprintf("%s/%d.go", tmp, len(replace))
 		must(0, os.WriteFile(replace[file], []byte(src), 0o600))
 	}
-	for _, dir := range strings.Fields(*clauses) {
+	for dir := range strings.FieldsSeq(*clauses) {
 		pkg := must(build.ImportDir(dir, 0))
 		write(filepath.Join(dir, "clause_switch.go"), fmt.Sprintf(switchSource, pkg.Name))
 		for _, name := range pkg.GoFiles {
@@ -127,12 +127,12 @@ func compile(tmp, dir string) string {
 }
 
 func packageTests(tmp string) (all []*test) {
-	for _, dir := range strings.Fields(*clauses + " " + *then) {
+	for dir := range strings.FieldsSeq(*clauses + " " + *then) {
 		binary := compile(tmp, dir)
 		if _, err := os.Stat(binary); err != nil {
 			continue
 		}
-		for _, name := range strings.Fields(string(must(exec.Command(binary, "-test.list=^(Test|Fuzz)").Output()))) {
+		for name := range strings.FieldsSeq(string(must(exec.Command(binary, "-test.list=^(Test|Fuzz)").Output()))) {
 			if !must(regexp.MatchString(*skip, name)) {
 				all = append(all, &test{dir: dir, binary: binary, name: name})
 			}

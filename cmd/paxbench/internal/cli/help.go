@@ -226,7 +226,7 @@ func Fill(text string, width int) string {
 			out.WriteString(head)
 			indent, column = len(head), len(head)
 		}
-		for _, word := range strings.Fields(line[len(head):]) {
+		for word := range strings.FieldsSeq(line[len(head):]) {
 			switch {
 			case column == indent:
 			case column+1+len(word) > width:

@@ -79,7 +79,7 @@ func TestSystemsGetTheSameLoad(t *testing.T) {
 
 // TestReplayTrustsNoNames checks that a record cannot make replay run a program or contact a host.
 func TestReplayTrustsNoNames(t *testing.T) {
-	for _, name := range strings.Fields("system hosts load-hosts ssh host-dir node-binary") {
+	for name := range strings.FieldsSeq("system hosts load-hosts ssh host-dir node-binary") {
 		r := &result.Result{Seed: 3, Config: bench.DefaultConfig().Recorded()}
 		r.Config.Extra[strings.ReplaceAll(name, "-", "_")] = "./theirs"
 		if args, left, err := replayArgs(r, runSettings()); err == nil && left == nil ||

@@ -101,9 +101,7 @@ func (c *Cluster) Grow(id wire.NodeID) {
 		}
 	}
 	c.Members = map[wire.NodeID]string{id: ln.Addr().String()}
-	for n, a := range initialMembers {
-		c.Members[n] = a
-	}
+	maps.Copy(c.Members, initialMembers)
 	if _, err := c.Open(id, true, ln); err != nil {
 		c.T.Fatal(err)
 	}
