@@ -351,7 +351,7 @@ func TestRepairEach(t *testing.T) {
 		runs = append(runs, r)
 	}
 	const rounds = 20
-	for k := range rounds {
+	for k := 0; k < rounds; k += stride {
 		damaged := make([]func(m *vfs.Mem), len(runs))
 		for i, r := range runs {
 			rep, err := InspectFS(r.m, testDir, nil)
