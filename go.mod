@@ -15,7 +15,7 @@ require (
 	github.com/prometheus/procfs v0.23.0
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.1.0
-	github.com/valyala/fasthttp v1.81.0
+	github.com/valyala/fasthttp v1.81.0 // v1.82.0 to v1.86.0 require an untagged commit of go-brrr
 	github.com/valyala/fastrpc v0.0.0-20171001152356-0b1a558ac726
 	go.etcd.io/bbolt v1.5.1
 	go.uber.org/atomic v1.12.0

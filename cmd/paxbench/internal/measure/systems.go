@@ -198,7 +198,7 @@ func parseCompared(name string) (string, error) {
 func optionsBySystem(options map[string]string, chosen []string) (map[string]map[string]string, error) {
 	all := map[string]map[string]string{}
 	for name, value := range options {
-		system, option, _ := strings.CutLast(name, ":") // the path of an adapter may contain a colon too
+		system, option, _ := strings.CutLast(name, ":") // an adapter's path may contain colons, so cut at the last
 		if option == "" || !slices.Contains(chosen, system) {
 			return nil, cli.Usagef("--system-option %s: write it as SYSTEM:name=value, with one of %s",
 				name, strings.Join(chosen, ", "))
