@@ -2,6 +2,7 @@ package kvhttp
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -34,7 +35,12 @@ func checkJSON(p []byte) error {
 			i++
 		}
 	}
-	return checkValue(json.NewDecoder(bytes.NewReader(p)), "transaction", 0)
+	err := checkValue(json.NewDecoder(bytes.NewReader(p)), "transaction", 0)
+	if _, ok := errors.AsType[*json.SyntaxError](err); ok {
+		// Decoder.Token may blame the wrong character, as in {then:[]}. Unmarshal finds the right one.
+		return cmp.Or(json.Unmarshal(p, new(struct{})), err)
+	}
+	return err
 }
 
 // checkValue checks the next value, which belongs to the member name.

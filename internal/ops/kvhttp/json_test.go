@@ -1,8 +1,11 @@
 package kvhttp
 
 import (
+	"errors"
 	"strings"
 	"testing"
+
+	"github.com/paxbench/paxbench/engine/kv/kvclient"
 )
 
 // encoding/json silently alters some input, and decodes lists of any length. DecodeTxn must refuse exactly that input.
@@ -19,6 +22,20 @@ func TestDecodeTxnIsExact(t *testing.T) {
 	} {
 		if _, _, err := DecodeTxn([]byte(text)); (err == nil) != valid {
 			t.Errorf("%.60s: %v", text, err)
+		}
+	}
+}
+
+// A shell easily strips the quotes from a transaction. The error must then point at the missing quote, and not at a
+// misspelled "true" or a correct comma.
+func TestSyntaxErrorNamesTheWrongCharacter(t *testing.T) {
+	for text, want := range map[string]string{
+		`{then:[]}`:    "invalid character 't' looking for beginning of object key",
+		`{"then":[],}`: "invalid character '}' looking for beginning of object key",
+	} {
+		_, _, err := DecodeTxn([]byte(text))
+		if !errors.Is(err, kvclient.ErrTxn) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", text, err, want)
 		}
 	}
 }
