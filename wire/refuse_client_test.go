@@ -1,5 +1,7 @@
 package wire
 
+//lint:file-ignore SA1019 The formats use S2; see CompressInto.
+
 import (
 	"bytes"
 	"encoding/binary"
