@@ -91,9 +91,11 @@ func TestBottlenecksAtLength(t *testing.T) {
 				return r
 			}
 			before := run(tc.plant)
-			// The nodes cannot use up cores that other programs take. The report may then name those.
+			// Neither the nodes nor the generator can use up cores that other programs take. The report may then name those.
 			b, needsCores := before.Bottleneck, tc.limit == result.LimitNodeCPU || tc.limit == result.LimitDiskBandwidth
-			crowded := needsCores && before.Env.OthersNanos > before.Throughput.Window/10 && b.Limit == result.LimitNodeCPU
+			blamesCores := needsCores && b.Limit == result.LimitNodeCPU ||
+				tc.limit == result.LimitGenerator && b.Limit == tc.limit && b.Setting == "hosts"
+			crowded := blamesCores && before.Env.OthersNanos > before.Throughput.Window/10
 			if !crowded && (b.Limit != tc.limit || b.Setting != tc.setting) {
 				t.Errorf("the report names %s and --%s, want --%s", b.Limit, b.Setting, tc.setting)
 			}
