@@ -1,8 +1,6 @@
 package main
 
 import (
-	"bufio"
-	"bytes"
 	"errors"
 	"os"
 	"os/exec"
@@ -13,8 +11,7 @@ import (
 	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
-// runCompareProcess runs "paxbench compare" on one-node clusters and waits for it to exit. It calls at for the
-// first progress line that begins with mark.
+// runCompareProcess runs "paxbench compare" on one-node clusters with runWatched.
 func runCompareProcess(t *testing.T, program, mark string, at func(*os.Process), more ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	cmd := exec.Command(program, append([]string{
@@ -22,26 +19,7 @@ func runCompareProcess(t *testing.T, program, mark string, at func(*os.Process),
 		"--data-dir", t.TempDir(), "--allow-tmpfs",
 		"--no-probe", "--format", "json", "--slices", "1", "--slice", "50ms",
 	}, more...)...)
-	var out, errs bytes.Buffer
-	cmd.Stdout = &out
-	progress, err := cmd.StderrPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { cmd.Process.Kill() })
-	seen := false
-	for lines := bufio.NewScanner(progress); lines.Scan(); {
-		errs.WriteString(lines.Text() + "\n")
-		if !seen && strings.HasPrefix(lines.Text(), mark) {
-			seen = true
-			at(cmd.Process)
-		}
-	}
-	cmd.Wait()
-	return cmd.ProcessState.ExitCode(), out.String(), errs.String()
+	return runWatched(t, cmd, mark, at)
 }
 
 // TestCompareRebuilt checks that a comparison keeps using the original binaries if they are overwritten while it runs.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
 	"io"
@@ -53,6 +54,31 @@ func spawn(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	if err := cmd.Run(); err != nil && cmd.ProcessState == nil {
 		t.Fatal(err)
 	}
+	return cmd.ProcessState.ExitCode(), out.String(), errs.String()
+}
+
+// runWatched starts cmd and waits for it to exit. It calls at for the first progress line that begins with mark.
+func runWatched(t *testing.T, cmd *exec.Cmd, mark string, at func(*os.Process)) (code int, stdout, stderr string) {
+	t.Helper()
+	var out, errs bytes.Buffer
+	cmd.Stdout = &out
+	progress, err := cmd.StderrPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { cmd.Process.Kill() })
+	seen := false
+	for lines := bufio.NewScanner(progress); lines.Scan(); {
+		errs.WriteString(lines.Text() + "\n")
+		if !seen && strings.HasPrefix(lines.Text(), mark) {
+			seen = true
+			at(cmd.Process)
+		}
+	}
+	cmd.Wait()
 	return cmd.ProcessState.ExitCode(), out.String(), errs.String()
 }
 

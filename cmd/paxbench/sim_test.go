@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 	"io"
+	"os"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -57,5 +59,24 @@ func TestSimFresh(t *testing.T) {
 	again := simulate.ReproCommand(from, 3, true)
 	if want := fmt.Sprintf(" sim --seed %d --trace --beyond --nodes 3", from); !strings.HasSuffix(again, want) {
 		t.Errorf("%q does not end in %q", again, want)
+	}
+}
+
+// TestSimContinues checks that an interrupted batch prints a command for the remaining seeds with the same settings.
+func TestSimContinues(t *testing.T) {
+	long(t)
+	t.Parallel()
+	const seeds = 1_000_000
+	cmd := exec.Command(program, "sim", "--seed", "7", "--seeds", fmt.Sprint(seeds), "--production", "--beyond",
+		"--nodes", "3", "--workers", "1")
+	code, out, errs := runWatched(t, cmd, "seeds ", func(p *os.Process) { p.Signal(os.Interrupt) })
+	var done int
+	if _, err := fmt.Sscanf(out, "%d schedules", &done); err != nil || code != exitInterrupted {
+		t.Fatalf("exit %d, %v: %s%s", code, err, out, errs)
+	}
+	want := fmt.Sprintf(" sim --seed %d --seeds %d --beyond=true --nodes=3 --production=true --workers=1\n",
+		7+done, seeds-done)
+	if !strings.HasSuffix(out, want) {
+		t.Errorf("the output does not end in %q:\n%s", want, out)
 	}
 }

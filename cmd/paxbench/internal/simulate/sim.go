@@ -16,6 +16,7 @@ import (
 	"github.com/paxbench/paxbench/engine/sim/explore"
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // simConfig holds the flags of the sim command.
@@ -97,7 +98,7 @@ command that reproduces the schedule.`,
 			if c.one {
 				return a.simOne(&c)
 			}
-			return a.simMany(&c)
+			return a.simMany(&c, cmd.Flags())
 		},
 	}
 	cli.Common(cmd, "seeds seed fresh nodes trace beyond explore")
@@ -162,7 +163,7 @@ func (a *app) simOne(c *simConfig) error {
 const simSlow = time.Minute
 
 // simMany runs a batch of schedules. On Ctrl-C it stops once the running schedules have finished.
-func (a *app) simMany(c *simConfig) error {
+func (a *app) simMany(c *simConfig, flags *pflag.FlagSet) error {
 	_, stop, release := a.Signals("finishing the running schedules", nil)
 	defer release()
 	// Schedules allocate a lot but retain little, so collecting garbage less often costs only a few hundred megabytes.
@@ -209,8 +210,7 @@ func (a *app) simMany(c *simConfig) error {
 				s.Missing))
 	}
 	if s.Schedules < c.seeds {
-		fmt.Fprintf(a.Stdout(), "to continue: %s sim --seed %d --seeds %d\n", invocation(), s.Next,
-			c.seed+c.seeds-s.Next)
+		fmt.Fprintf(a.Stdout(), "to continue: %s\n", continuation(flags, s.Next, c.seed+c.seeds-s.Next))
 		return cli.Exit(cli.ExitInterrupted, nil)
 	}
 	return nil
@@ -253,6 +253,18 @@ func (c *simConfig) again(v *sim.Violation) string {
 		command += " --production"
 	}
 	return command
+}
+
+// continuation returns the command that runs the rest of a batch. It repeats the user's other flags, because a seed
+// produces a different schedule without them.
+func continuation(flags *pflag.FlagSet, seed, seeds uint64) string {
+	var others []string
+	flags.Visit(func(f *pflag.Flag) {
+		if f.Name != "seed" && f.Name != "seeds" && f.Name != "fresh" {
+			others = append(others, "--"+f.Name+"="+f.Value.String())
+		}
+	})
+	return strings.TrimSpace(fmt.Sprintf("%s sim --seed %d --seeds %d %s", invocation(), seed, seeds, cli.Quoted(others)))
 }
 
 // invocation returns the command that started this program, so that commands printed in messages can be pasted into the
