@@ -91,11 +91,11 @@ func TestBottlenecksAtLength(t *testing.T) {
 				return r
 			}
 			before := run(tc.plant)
-			// Neither the nodes nor the generator can use up cores that other programs take. The report may then name those.
+			// If other programs take the cores, the report may blame them instead of the nodes or the generator.
 			b, needsCores := before.Bottleneck, tc.limit == result.LimitNodeCPU || tc.limit == result.LimitDiskBandwidth
-			blamesCores := needsCores && b.Limit == result.LimitNodeCPU ||
-				tc.limit == result.LimitGenerator && b.Limit == tc.limit && b.Setting == "hosts"
-			crowded := blamesCores && before.Env.OthersNanos > before.Throughput.Window/10
+			nodesStarved := needsCores && b.Limit == result.LimitNodeCPU
+			generatorStarved := tc.limit == result.LimitGenerator && b.Limit == tc.limit && b.Setting == "hosts"
+			crowded := (nodesStarved || generatorStarved) && before.Env.OthersNanos > before.Throughput.Window/10
 			if !crowded && (b.Limit != tc.limit || b.Setting != tc.setting) {
 				t.Errorf("the report names %s and --%s, want --%s", b.Limit, b.Setting, tc.setting)
 			}
