@@ -117,7 +117,7 @@ func (r publishedSystems) measuredLinks() string {
 	})
 	text := fmt.Sprintf("  - Measured round trips: %s.\n", trips)
 	if fullest > 0 { // a link without a bandwidth limit is never full
-		text += fmt.Sprintf("  - Links were up to %s full.\n", result.Percent(fullest))
+		text += fmt.Sprintf("  - The busiest link was %s full.\n", result.Percent(fullest))
 	}
 	return text
 }

@@ -340,6 +340,19 @@ func (r PeersRun) speedup(at int) (f experiment.Figure, peer string, ok bool) {
 	return experiment.NewFigure(ratios), peer, true
 }
 
+// losses returns a record of two engines for each engine that is faster than ours in a cell, beyond noise. The engine
+// with the best median may vary so much that its own row shows no loss.
+func (r PeersRun) losses(at int) (all []*peerstable.Record) {
+	for _, e := range r.Engines {
+		pair := *r.Record
+		pair.Engines = []peerstable.Engine{{Name: ours}, e}
+		if f, _, ok := (PeersRun{Record: &pair}).speedup(at); ok && f.Hi < 1 {
+			all = append(all, &pair)
+		}
+	}
+	return all
+}
+
 const peersCaveats = `[bench/peers](bench/peers/README.md) says where the method favors either side. In short:
 
 - The state machine does almost nothing.
@@ -355,8 +368,10 @@ func (p *Published) writePeers(b *strings.Builder, where string) {
 	t := table.Table{Head: []string{"Workload", "baseline", "paxbench's throughput vs. baseline"},
 		Left: map[int]bool{1: true, 2: true}}
 	for at, c := range r.Cells {
-		for _, record := range r.Comparisons(at) {
-			if f, peer, ok := (PeersRun{Record: record}).speedup(at); ok && workload(c) != "" {
+		shown := map[string]bool{}
+		for _, record := range append(r.Comparisons(at), r.losses(at)...) {
+			if f, peer, ok := (PeersRun{Record: record}).speedup(at); ok && workload(c) != "" && !shown[peer] {
+				shown[peer] = true
 				t.Add(workload(c), r.Label(peer, at), f.FormatRatio())
 			}
 		}
@@ -364,7 +379,8 @@ func (p *Published) writePeers(b *strings.Builder, where string) {
 	engines := units.List(r.Engines, ", ", func(e peerstable.Engine) string { return table.Escape(e.Name) })
 	fmt.Fprintf(b, "## How does it compare with other engines?\n\nThe libraries %s ran each row's load in the leader's "+
 		"process, with the same fsync policy. `Do` and `Read` are blocking calls, and `Read` is a checked query.\n\n"+
-		"The baseline is the best other engine. If its reads are weaker, a second row has the next best.\n\n", engines)
+		"The baseline is the best other engine. If its reads are weaker, a second row has the next best. "+
+		"Any other engine that is clearly faster than paxbench has a row too.\n\n", engines)
 	fmt.Fprintf(b, "%s There were %d rounds (%s confidence), and a sample lasts %s. Disturbed rounds are not marked.\n\n%s\n",
 		p.recordedBy("make results", where, r.File, r.Env), r.Config.Rounds,
 		experiment.FormatConfidence(pairsConfidence(r.Config.Rounds)), r.Config.Length, t.Markdown())

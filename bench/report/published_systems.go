@@ -27,6 +27,9 @@ type publishedSystems struct {
 
 const thisMachine = "This machine"
 
+const longRunCaveat = " Each system has one [long run](docs/benchmark/comparing-systems.md#long-runs), so a single stall " +
+	"of the disk can decide the longest time without a write."
+
 // systemsFile matches the names of the published comparisons. A name gives the condition. A file such as
 // systems-10ms.json was measured on the hosts of bench/lab.sh, with that delay between them.
 var systemsFile = regexp.MustCompile(`^systems(?:-(one-region|cloud|across-regions|\d+ms))?\.json$`)
@@ -69,6 +72,8 @@ type systemsRow struct {
 	cell  func(system string) systems.Cell
 	text  func(system string) string // nil means the formatted cell
 
+	caveat string // follows the row's name if the README calls it the weakest
+
 	common bool // every condition has this row
 	brief  bool // the README shows it
 }
@@ -110,7 +115,8 @@ func (r publishedSystems) rows(first bool) (all []systemsRow) {
 		}
 	}
 	for i := 0; i < len(systems.LongColumns) && r.Plan.Long > 0; i++ {
-		add(systemsRow{key: systems.LongKeys[i], brief: i == 0, cell: func(s string) systems.Cell { return r.Long(s, i) },
+		add(systemsRow{key: systems.LongKeys[i], brief: i == 0, caveat: longRunCaveat,
+			cell:  func(s string) systems.Cell { return r.Long(s, i) },
 			label: fmt.Sprintf("%d callers, one run of %g s: %s", systems.Callers, r.Plan.Long.Seconds(), systems.LongColumns[i])})
 	}
 	for _, fault := range r.Plan.AllFaults() {
@@ -195,7 +201,7 @@ func (p *Published) systemsBrief() (t table.Table, note string) {
 		if lead := w.lead(p.systems[0].Plan.Systems); lead < least {
 			worst, least = w, lead
 			note = fmt.Sprintf("\n- In the full comparison, paxbench's weakest row is \"%s\" (%s).",
-				table.Escape(w.label), strings.ToLower(w.of.condition))
+				table.Escape(w.label), strings.ToLower(w.of.condition)) + w.caveat
 		}
 	}
 	t, _ = p.systemsTable(len(p.systems) > 1, func(w systemsRow) bool {
@@ -225,6 +231,9 @@ func (p *Published) writeSystems(b *strings.Builder, where string) {
 	if t, notes := p.systemsTable(false, func(w systemsRow) bool { return !w.common }); t.Rows != nil {
 		fmt.Fprintf(b, "### More figures\n\nCondition: %s%s. The load and the data are as above, unless a row says otherwise.",
 			strings.ToLower(first.condition), p.setting(first.Env))
+		if first.Plan.Long > 0 {
+			b.WriteString(longRunCaveat)
+		}
 		if len(first.Plan.AllFaults()) > 0 {
 			fmt.Fprintf(b, " The rows with a fault have a load of %s writes/s.", result.Count(first.Plan.Rate))
 			if first.Plan.Window > 0 {

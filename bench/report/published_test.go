@@ -321,6 +321,29 @@ func TestFailedWritesAreQualified(t *testing.T) {
 	}
 }
 
+// TestPeersShowEveryLoss checks that a steady loss to one engine does not hide behind the noise of a faster one.
+func TestPeersShowEveryLoss(t *testing.T) {
+	r := &peerstable.Record{
+		Config: peerstable.Config{Rounds: 5},
+		Cells:  []peerstable.Cell{{API: "call", Size: 16, Outstanding: 1, Callers: true}},
+	}
+	for name, rates := range map[string][]float64{
+		ours: {100, 100, 100, 100, 100}, "noisy": {200, 200, 200, 200, 50},
+		"steady": {125, 125, 125, 125, 125}, "slow": {50, 50, 50, 50, 50},
+	} {
+		r.Engines = append(r.Engines, peerstable.Engine{Name: name})
+		for round, rate := range rates {
+			r.Samples = append(r.Samples, peerstable.Sample{Engine: name, Round: round, PerSecond: rate})
+		}
+	}
+	var b strings.Builder
+	(&Published{peers: Peers{Runs: []PeersRun{{Record: r}}}}).writePeers(&b, "results")
+	wantInOrder(t, b.String(), "| noisy | 0.50 (0.50 to 2.00), within noise |", "| steady | 0.80")
+	if strings.Contains(b.String(), "| slow |") {
+		t.Errorf("a slower engine has a row:\n%s", &b)
+	}
+}
+
 // TestPeersRows checks that each row names the calls that it measured, and that a loss to the engine with weaker reads
 // is shown with its label, followed by the fastest of the other engines.
 func TestPeersRows(t *testing.T) {
