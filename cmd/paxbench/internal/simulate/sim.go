@@ -4,6 +4,7 @@ package simulate
 import (
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -14,6 +15,7 @@ import (
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine/sim"
 	"github.com/paxbench/paxbench/engine/sim/explore"
+	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -54,42 +56,23 @@ contradicted. At the end of each schedule, it checks that a fault-free quorum ma
 
 After several schedules, a table shows how often each fault met each feature. EMPTY marks a pair that was not tested.
 If 1000 or more schedules lack some kind of fault or event, sim runs further ones until it occurs. If 10,000 in a row
-lack it, the simulator is broken, and the exit code is 6.
+lack it, the simulator is broken, and the exit code is 6. This check is off with --production, and with fewer than
+three nodes.
 
 With --beyond, each schedule ends with more data loss than the protocol can survive: all logs are torn, a quorum's
 logs are corrupted, emptied or swapped, or the same slot is corrupted on every node. After that, no new value may be
 chosen and no chosen value may be contradicted. Every node that lost data must notice: it either enters recovery, or
 refuses to start and names the damage or a remedy.
 
-A given version of paxbench always produces the same schedule from the same seed. --fresh uses seeds that no earlier
-run has used.
+A given version of paxbench always produces the same schedule from the same seed. --fresh picks the first seed at
+random, so that each run tries new schedules.
 
 Exit code 5 means that a property was violated. The output names the property, and shows the preceding events and the
 command that reproduces the schedule.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c.one = cmd.Flags().Changed("seed") && !cmd.Flags().Changed("seeds")
-			if c.nodes < 0 || c.nodes > 9 {
-				return cli.Usagef("sim: --nodes %d: it must be 1 to 9, or 0 for a mixture", c.nodes)
-			}
-			if c.beyond && (c.explore != "" || c.nodes == 1 || c.nodes == 2) {
-				return cli.Usagef("sim: --beyond needs at least three nodes and cannot be used with --explore")
-			}
-			if c.workers < 1 {
-				return cli.Usagef("sim: --workers %d: it must be 1 or more", c.workers)
-			}
-			if c.exploreStates < 0 {
-				return cli.Usagef("sim: --explore-states %d: it must be 0 or more", c.exploreStates)
-			}
-			if c.maxViolations < 1 {
-				return cli.Usagef("sim: --findings %d: it must be 1 or more", c.maxViolations)
-			}
-			if c.fresh {
-				if c.explore != "" || cmd.Flags().Changed("seed") {
-					return cli.Usagef("sim: --fresh chooses the seeds, so it cannot be used with --seed or --explore")
-				}
-				// earlier runs cannot have got this far: they use fewer than 1000 seeds per second
-				c.seed = uint64(time.Now().UnixMilli())
+			if err := c.resolve(cmd.Flags()); err != nil {
+				return err
 			}
 			a.Begin()
 			if c.explore != "" {
@@ -114,7 +97,7 @@ command that reproduces the schedule.`,
 		{Name: "seeds", Value: &c.seeds, Default: 1000, Ignored: explores, Usage: "number of schedules to run"},
 		{Name: "seed", Value: &c.seed, Default: 1, Ignored: explores,
 			Usage: "seed of the first schedule; without --seeds, run only this one"},
-		{Name: "fresh", Value: &c.fresh, Usage: "use seeds that no earlier run has used"},
+		{Name: "fresh", Value: &c.fresh, Usage: "pick the first seed at random"},
 		{Name: "nodes", Value: &c.nodes, Ignored: explores, Usage: "nodes per cluster; 0 means that the seed decides"},
 		{Name: "trace", Value: &c.trace,
 			Ignored: setting.When(func(setting.Flags) bool { return !c.one || c.explore != "" },
@@ -145,6 +128,42 @@ command that reproduces the schedule.`,
 	return cmd
 }
 
+// resolve checks the flags, and sets the fields that follow from them.
+func (c *simConfig) resolve(flags *pflag.FlagSet) error {
+	c.one = flags.Changed("seed") && !flags.Changed("seeds")
+	if c.nodes < 0 || c.nodes > 9 {
+		return cli.Usagef("sim: --nodes %d: it must be 1 to 9, or 0 for a mixture", c.nodes)
+	}
+	if c.beyond && (c.explore != "" || c.nodes == 1 || c.nodes == 2) {
+		return cli.Usagef("sim: --beyond needs at least three nodes and cannot be used with --explore")
+	}
+	if c.seeds == 0 && c.explore == "" {
+		return cli.Usagef("sim: --seeds 0: it must be 1 or more")
+	}
+	if c.workers < 1 {
+		return cli.Usagef("sim: --workers %d: it must be 1 or more", c.workers)
+	}
+	if c.exploreStates < 0 {
+		return cli.Usagef("sim: --explore-states %d: it must be 0 or more", c.exploreStates)
+	}
+	if c.maxViolations < 1 {
+		return cli.Usagef("sim: --findings %d: it must be 1 or more", c.maxViolations)
+	}
+	if c.fresh {
+		if c.explore != "" || flags.Changed("seed") {
+			return cli.Usagef("sim: --fresh chooses the seeds, so it cannot be used with --seed or --explore")
+		}
+		// With a seed from the clock, batches that start close together would run the same schedules.
+		c.seed = rand.Uint64N(1e15)
+	}
+	return nil
+}
+
+// batch returns the batch of the given number of schedules that begins at the first seed.
+func (c *simConfig) batch(seeds uint64) sim.Batch {
+	return sim.Batch{First: c.seed, Seeds: seeds, Nodes: c.nodes, Beyond: c.beyond, Production: c.production}
+}
+
 // simOne runs a single schedule.
 func (a *app) simOne(c *simConfig) error {
 	o := sim.Options{Seed: c.seed, Nodes: c.nodes, Beyond: c.beyond, Production: c.production}
@@ -153,6 +172,15 @@ func (a *app) simOne(c *simConfig) error {
 		o.Log = o.Trace
 	}
 	r := sim.Run(o)
+	if r.Violation == nil {
+		// Only a batch checks for leaked buffers and for determinism, and the command that it prints must repeat those
+		// findings too.
+		b := c.batch(1)
+		b.Again = 1
+		s := b.Run()
+		r.Violation = s.Violation
+		r.Counts = s.Counts
+	}
 	fmt.Fprintf(a.Stdout(), "seed %d: %v\n%d events, %v simulated, trace %016x\n%v\n", r.Seed, r.Knobs, r.Events,
 		r.SimTime.Round(time.Millisecond), r.Hash, r.Counts)
 	return a.simVerdict(c, r.Violation, !c.trace)
@@ -169,8 +197,10 @@ func (a *app) simMany(c *simConfig, flags *pflag.FlagSet) error {
 	// Schedules allocate a lot but retain little, so collecting garbage less often costs only a few hundred megabytes.
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	fmt.Fprintf(a.Stderr(), "seeds %d to %d\n", c.seed, c.seed+c.seeds-1)
-	b := sim.Batch{First: c.seed, Seeds: c.seeds, Nodes: c.nodes, Beyond: c.beyond, Workers: c.workers,
-		Most: c.maxViolations, Stop: stop, Production: c.production}
+	b := c.batch(c.seeds)
+	b.Workers = c.workers
+	b.Most = c.maxViolations
+	b.Stop = stop
 	reported := map[uint64]bool{}
 	b.Progress = func(s *sim.Summary) {
 		for _, v := range s.Found {
@@ -188,6 +218,12 @@ func (a *app) simMany(c *simConfig, flags *pflag.FlagSet) error {
 		}
 	}
 	s := b.Run()
+	return a.simSummary(c, flags, s, await.Closed(stop))
+}
+
+// simSummary prints the result of a batch, and returns the error for its exit code. An interrupted batch never passes,
+// even if it ran all its seeds, because it may still have been looking for a missing kind of event.
+func (a *app) simSummary(c *simConfig, flags *pflag.FlagSet, s *sim.Summary, interrupted bool) error {
 	fmt.Fprintf(a.Stdout(), "%d schedules, %d events, %v simulated in %v: %.0f schedules/s on %d workers\n%v\n",
 		s.Schedules, s.Events, s.SimTime.Round(time.Second), s.Elapsed.Round(10*time.Millisecond), s.Rate(), c.workers,
 		s.Counts)
@@ -199,18 +235,18 @@ func (a *app) simMany(c *simConfig, flags *pflag.FlagSet) error {
 			fmt.Fprintf(a.Stdout(), "VIOLATED %v\nagain: %s\n", v, c.again(v))
 		}
 	}
-	if err := a.simVerdict(c, s.Violation, true); err != nil {
-		fmt.Fprint(a.Stdout(), byProperty(s.Found))
-		return err
-	}
-	if len(s.Missing) > 0 && s.Schedules >= sim.VitalSpan {
-		return cli.Exit(cli.ExitInvalid,
-			fmt.Errorf("the harness is broken: %d schedules in a row produced no event of these kinds: %q",
-				sim.VitalSpan,
-				s.Missing))
-	}
-	if s.Schedules < c.seeds {
+	violated := a.simVerdict(c, s.Violation, true)
+	fmt.Fprint(a.Stdout(), byProperty(s.Found))
+	if interrupted && s.Schedules < c.seeds {
 		fmt.Fprintf(a.Stdout(), "to continue: %s\n", continuation(flags, s.Next, c.seed+c.seeds-s.Next))
+	}
+	switch {
+	case violated != nil:
+		return violated
+	case len(s.Missing) > 0 && s.Schedules >= sim.VitalSpan:
+		return cli.Exit(cli.ExitInvalid, fmt.Errorf(
+			"the harness is broken: %d schedules in a row produced no event of these kinds: %q", sim.VitalSpan, s.Missing))
+	case interrupted:
 		return cli.Exit(cli.ExitInterrupted, nil)
 	}
 	return nil
@@ -248,7 +284,13 @@ func byProperty(found []*sim.Violation) (lines string) {
 
 // again returns the command that repeats the schedule of v.
 func (c *simConfig) again(v *sim.Violation) string {
-	command := ReproCommand(v.Seed, c.nodes, c.beyond)
+	command := fmt.Sprintf("%s sim --seed %d --trace", invocation(), v.Seed)
+	if c.beyond {
+		command += " --beyond"
+	}
+	if c.nodes != 0 {
+		command += fmt.Sprintf(" --nodes %d", c.nodes)
+	}
 	if c.production {
 		command += " --production"
 	}
@@ -273,17 +315,5 @@ func invocation() string {
 	if strings.Contains(os.Args[0], "/go-build") {
 		return "go run ./cmd/paxbench"
 	}
-	return os.Args[0]
-}
-
-// ReproCommand returns the command that repeats one schedule.
-func ReproCommand(seed uint64, nodes int, beyond bool) string {
-	s := fmt.Sprintf("%s sim --seed %d --trace", invocation(), seed)
-	if beyond {
-		s += " --beyond"
-	}
-	if nodes != 0 {
-		s += fmt.Sprintf(" --nodes %d", nodes)
-	}
-	return s
+	return cli.Quoted(os.Args[:1])
 }
