@@ -329,7 +329,7 @@ func TestPeersShowEveryLoss(t *testing.T) {
 	}
 	for name, rates := range map[string][]float64{
 		ours: {100, 100, 100, 100, 100}, "noisy": {200, 200, 200, 200, 50},
-		"steady": {125, 125, 125, 125, 125}, "slow": {50, 50, 50, 50, 50},
+		"steady": {125, 125, 125, 125, 125}, "slow": {50, 50, 50, 50, 50}, "unsteady": {150, 150, 150, 150, 50},
 	} {
 		r.Engines = append(r.Engines, peerstable.Engine{Name: name})
 		for round, rate := range rates {
@@ -339,8 +339,10 @@ func TestPeersShowEveryLoss(t *testing.T) {
 	var b strings.Builder
 	(&Published{peers: Peers{Runs: []PeersRun{{Record: r}}}}).writePeers(&b, "results")
 	wantInOrder(t, b.String(), "| noisy | 0.50 (0.50 to 2.00), within noise |", "| steady | 0.80")
-	if strings.Contains(b.String(), "| slow |") {
-		t.Errorf("a slower engine has a row:\n%s", &b)
+	for _, name := range []string{"slow", "unsteady"} {
+		if strings.Contains(b.String(), "| "+name+" |") {
+			t.Errorf("%s is not clearly faster, but has a row:\n%s", name, &b)
+		}
 	}
 }
 
