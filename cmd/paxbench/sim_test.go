@@ -18,6 +18,7 @@ func TestSimCommand(t *testing.T) {
 		want string
 	}{
 		{"sim --seeds 2 --workers 1", exitOK, "2 schedules"},
+		{"sim --fresh --seeds 0", exitOK, "0 schedules"},
 		{"sim --seeds 1 --workers 1", exitOK, "pairs never occurred (EMPTY)"},
 		{"sim --seed 7 --nodes 1", exitOK, "seed 7: {Nodes:1"},
 		{"sim --seed 7 --nodes 1", exitOK, "schedules played twice 1"}, // one schedule gets the checks of a batch
@@ -27,7 +28,6 @@ func TestSimCommand(t *testing.T) {
 		{"sim --fresh --seed 2", exitUsage, ""},
 		{"sim --nodes 10", exitUsage, ""},
 		{"sim --findings 0", exitUsage, ""},
-		{"sim --seeds 0", exitUsage, ""},
 		{"sim --workers 0", exitUsage, ""},
 		{"sim 7", exitUsage, ""},
 	} {

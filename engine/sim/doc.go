@@ -216,6 +216,8 @@
 //	paxbench sim --seed 4711 --trace
 //	go test ./engine/sim -run Schedules -v -sim.seed=4711
 //
+// Only the first also checks for leaked buffers (S17) and for determinism (S16).
+//
 // A violation names the property, event, node and slot, and is printed with the preceding events. A seed reproduces a
 // schedule only for one version of this package and the engine, because a change to either can alter the random
 // sequence. So do not use a seed as a regression test. Write a trace test of the core, or a test with fixed knobs like

@@ -137,9 +137,6 @@ func (c *simConfig) resolve(flags *pflag.FlagSet) error {
 	if c.beyond && (c.explore != "" || c.nodes == 1 || c.nodes == 2) {
 		return cli.Usagef("sim: --beyond needs at least three nodes and cannot be used with --explore")
 	}
-	if c.seeds == 0 && c.explore == "" {
-		return cli.Usagef("sim: --seeds 0: it must be 1 or more")
-	}
 	if c.workers < 1 {
 		return cli.Usagef("sim: --workers %d: it must be 1 or more", c.workers)
 	}
@@ -173,8 +170,7 @@ func (a *app) simOne(c *simConfig) error {
 	}
 	r := sim.Run(o)
 	if r.Violation == nil {
-		// Only a batch checks for leaked buffers and for determinism, and the command that it prints must repeat those
-		// findings too.
+		// sim.Run does not check for leaked buffers or for determinism, so run the seed as a batch too.
 		b := c.batch(1)
 		b.Again = 1
 		s := b.Run()
@@ -221,8 +217,7 @@ func (a *app) simMany(c *simConfig, flags *pflag.FlagSet) error {
 	return a.simSummary(c, flags, s, await.Closed(stop))
 }
 
-// simSummary prints the result of a batch, and returns the error for its exit code. An interrupted batch never passes,
-// even if it ran all its seeds, because it may still have been looking for a missing kind of event.
+// simSummary prints the result of a batch, and returns the error for its exit code.
 func (a *app) simSummary(c *simConfig, flags *pflag.FlagSet, s *sim.Summary, interrupted bool) error {
 	fmt.Fprintf(a.Stdout(), "%d schedules, %d events, %v simulated in %v: %.0f schedules/s on %d workers\n%v\n",
 		s.Schedules, s.Events, s.SimTime.Round(time.Second), s.Elapsed.Round(10*time.Millisecond), s.Rate(), c.workers,
@@ -237,16 +232,18 @@ func (a *app) simSummary(c *simConfig, flags *pflag.FlagSet, s *sim.Summary, int
 	}
 	violated := a.simVerdict(c, s.Violation, true)
 	fmt.Fprint(a.Stdout(), byProperty(s.Found))
-	if interrupted && s.Schedules < c.seeds {
+	seedsLeft := s.Schedules < c.seeds
+	eventsMissing := len(s.Missing) > 0 // a batch may run past its last seed to look for them
+	if interrupted && seedsLeft {
 		fmt.Fprintf(a.Stdout(), "to continue: %s\n", continuation(flags, s.Next, c.seed+c.seeds-s.Next))
 	}
 	switch {
 	case violated != nil:
 		return violated
-	case len(s.Missing) > 0 && s.Schedules >= sim.VitalSpan:
+	case eventsMissing && s.Schedules >= sim.VitalSpan:
 		return cli.Exit(cli.ExitInvalid, fmt.Errorf(
 			"the harness is broken: %d schedules in a row produced no event of these kinds: %q", sim.VitalSpan, s.Missing))
-	case interrupted:
+	case interrupted && (seedsLeft || eventsMissing):
 		return cli.Exit(cli.ExitInterrupted, nil)
 	}
 	return nil

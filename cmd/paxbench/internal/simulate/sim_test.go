@@ -63,6 +63,7 @@ func TestSummaryOfBatch(t *testing.T) {
 		{"violated", sim.Summary{Schedules: 10, Violation: violation}, false, cli.ExitViolated, ""},
 		{"event missing", sim.Summary{Schedules: sim.VitalSpan, Missing: missing}, false, cli.ExitInvalid, ""},
 		{"interrupted", sim.Summary{Schedules: 10}, true, cli.ExitInterrupted, "--seed 11 --seeds 990"},
+		{"interrupted too late", sim.Summary{Schedules: 1000}, true, cli.ExitOK, ""},
 		{"interrupted after a violation", sim.Summary{Schedules: 10, Violation: violation}, true, cli.ExitViolated,
 			"--seed 11 --seeds 990"},
 		{"interrupted while an event is missing", sim.Summary{Schedules: 1017, Missing: missing}, true,
