@@ -219,7 +219,7 @@ upgrade-test: ## clusters of each release in every mode, upgraded node by node u
 compose-test: ## build the image, and follow the manual's recipes for Compose; needs Docker and the repository's history, but pulls no image
 	$(call gotest,-timeout 60m -tags compose -run '^TestCompose$$' ./deploy,-logs)
 
-vm-test: .test/vm/root.ext4 ## power cuts, the systemd unit and --cpu-limit on a stock kernel in QEMU, about 15 minutes; needs root, QEMU, mmdebstrap and the repository's history (RUN=regexp)
+vm-test: .test/vm/root.ext4 ## power cuts, the systemd unit and --cpu-limit on a stock kernel in QEMU, 20 to 30 minutes; needs root, QEMU, mmdebstrap and the repository's history (RUN=regexp)
 	$(call gotest,-timeout 90m -tags vm -run '$(value RUN)' ./internal/test/vm,-logs) | tee $(TEST_BIN)/vm.log
 	@if grep -q 'no tests to run' $(TEST_BIN)/vm.log; then echo 'RUN matches no test; docs/internals/testing.md has examples'; exit 1; fi
 
