@@ -76,8 +76,9 @@ func (n *network) carry(arrive func()) {
 	n.w.after(transit, arrive)
 }
 
-// send sends a frame, subject to the network's faults. It takes over the caller's reference to f.
-func (n *network) send(from, to wire.NodeID, f *wire.Buffer) bool {
+// send sends a frame, subject to the network's faults. It takes over the caller's reference to f. If atMostOnce is
+// true, the network neither repeats nor replays the frame.
+func (n *network) send(from, to wire.NodeID, f *wire.Buffer, atMostOnce bool) bool {
 	k := &n.w.k
 	kind := wire.Kind(f.Bytes()[5])
 	singled := func(kinds uint32) bool { return kinds>>kind&1 == 1 && n.w.percent(k.Singled) }
@@ -96,7 +97,7 @@ func (n *network) send(from, to wire.NodeID, f *wire.Buffer) bool {
 		f.Release()
 		return false
 	}
-	repeats := !n.calm && !(kind == wire.KindForward && k.Forward)
+	repeats := !n.calm && !atMostOnce
 	if repeats && (rare(kind) || n.w.chance(40)) && len(n.old) < 64 {
 		n.old = append(n.old, packet{from: from, to: to, frame: f.Retain()})
 	}
@@ -277,6 +278,7 @@ func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {
 	}
 	discards := t.discards
 	inPieces := m.Kind == wire.KindPiece
+	hasData := len(m.Data) > 0
 	if m.Kind == wire.KindPiece || m.Kind == wire.KindReceipt {
 		defer t.join(to, &m).Release()
 	}
@@ -316,7 +318,11 @@ func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {
 		return true
 	}
 	defer f.Retain().Release() // m points into it
-	ok := t.p.w.net.send(t.p.id, to, f)
+	carried := m.Kind
+	if inPieces && hasData { // the peer can join a frame twice if its pieces are repeated
+		carried = wire.Kind(t.pieces[to][5])
+	}
+	ok := t.p.w.net.send(t.p.id, to, f, carried == wire.KindForward && !t.Duplicates())
 	if ok && t.p.w.net.traffic != nil && t.p.w.working(peer) {
 		t.p.w.net.traffic.count(to, &m)
 	}
