@@ -45,13 +45,8 @@ func (o osFS) Create(name string) (vfs.File, error) {
 	return o.OpenReadWrite(name)
 }
 
-// Remove frees a value file in steps, because it can be much larger than a table.
-func (o osFS) Remove(name string) error {
-	if isValueFile(name) {
-		return unlink.InSteps(name)
-	}
-	return o.FS.Remove(name)
-}
+// Remove frees a file in steps. On a disk that is mounted with discard, freeing even one table at once stalls the log.
+func (osFS) Remove(name string) error { return unlink.InSteps(name) }
 
 // RemoveAll frees the files of an instance in steps.
 func (o osFS) RemoveAll(dir string) error {

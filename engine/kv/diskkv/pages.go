@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"runtime"
 	"sync"
 
 	"github.com/cockroachdb/pebble/vfs"
@@ -97,9 +98,12 @@ func (f *pagedFile) endPage() {
 	f.pending = le.AppendUint32(f.pending, pageSum(f.seed, (f.size-1)/dataBytes, data))
 }
 
+// flush writes the pending pages, and yields. Pebble's flushes and compactions can occupy every CPU of a small node. The
+// runtime would preempt them only every 10 ms, and each client's write would wait that long several times.
 func (f *pagedFile) flush() error {
 	_, err := f.File.Write(f.pending)
 	f.pending = f.pending[:0]
+	runtime.Gosched()
 	return f.report(err)
 }
 
