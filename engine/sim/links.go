@@ -48,6 +48,15 @@ func (k *Knobs) pickLinks(seed uint64, fill bool) {
 	k.Lease, k.ElectionTicks = k.Lease*time.Duration(ticks)/time.Duration(k.ElectionTicks), ticks
 }
 
+// allowForOldBuild adapts the settings to a build without flow control, which floods a slow link and measures no round
+// trip. In mode basic, it could otherwise fill each slot with a no-op before the proposer's value has arrived.
+func (k *Knobs) allowForOldBuild() {
+	k.Bandwidth = max(k.Bandwidth, 100e6)
+	if k.Mode == paxos.ModeBasic {
+		k.HoleTicks += int(2 * k.RoundTrip / k.Tick) // as much as newer builds add by themselves
+	}
+}
+
 // fillKnobs returns the settings of a schedule that fills the links of k.
 func fillKnobs(r *rand.Rand, k *Knobs, roundTrip time.Duration) Knobs {
 	f := Knobs{
