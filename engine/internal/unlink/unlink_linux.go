@@ -18,17 +18,19 @@ func InSteps(name string) error {
 	if err != nil {
 		return os.Remove(name)
 	}
+	defer Close(f)
+	return os.Remove(name)
+}
+
+// Close closes a file that has been removed and is open for writing, and frees its space in steps.
+func Close(f *os.File) {
 	defer f.Close() // closing frees the remaining space
-	if err := os.Remove(name); err != nil {
-		return err
-	}
 	var st unix.Stat_t
 	if unix.Fstat(int(f.Fd()), &st) != nil || st.Size <= step || st.Nlink > 0 || !onlyUser(f) {
-		return nil // the file is small, or still in use through a hard link or another open descriptor
+		return // the file is small, or still in use through a hard link or another open descriptor
 	}
 	for size := st.Size - step; size > 0 && f.Truncate(size) == nil; size -= step {
 	}
-	return nil
 }
 
 // onlyUser reports whether f is certainly the only open descriptor for the file in any process. It tests this by taking

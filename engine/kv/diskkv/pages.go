@@ -98,8 +98,8 @@ func (f *pagedFile) endPage() {
 	f.pending = le.AppendUint32(f.pending, pageSum(f.seed, (f.size-1)/dataBytes, data))
 }
 
-// flush writes the pending pages, and yields. Pebble's flushes and compactions can occupy every CPU of a small node. The
-// runtime would preempt them only every 10 ms, and each client's write would wait that long several times.
+// flush writes the pending pages, and yields. Pebble's flushes and compactions can occupy every CPU of a small node.
+// Without the yield, a client's write waits 10 ms or more for a preemption at each goroutine that it passes through.
 func (f *pagedFile) flush() error {
 	_, err := f.File.Write(f.pending)
 	f.pending = f.pending[:0]

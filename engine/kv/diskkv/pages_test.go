@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestTableWriterYields checks that writing a table lets other goroutines run on a node that has no idle CPU. The table
-// is too short for the runtime to preempt its writer as often.
+// TestTableWriterYields checks that writing a table lets other goroutines run on a node that has no idle CPU.
+// Preemption alone would give them far fewer turns.
 func TestTableWriterYields(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	var turns atomic.Int32

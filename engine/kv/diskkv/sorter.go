@@ -7,6 +7,8 @@ import (
 	"io"
 	"os"
 	"slices"
+
+	"github.com/paxbench/paxbench/engine/internal/unlink"
 )
 
 // sorter sorts more byte strings than fit in memory. It spills sorted runs to a file, and then merges them.
@@ -106,7 +108,7 @@ func (s *sorter) merge(yield func([]byte) bool) error {
 
 func (s *sorter) close() {
 	if s.file != nil {
-		_ = s.file.Close() // its content is no longer needed
+		unlink.Close(s.file)
 	}
 }
 
