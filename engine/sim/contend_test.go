@@ -101,9 +101,6 @@ func TestHolesOnLongLinks(t *testing.T) {
 				k.Limits.Sessions = 1 << 14
 				k.Standing = true
 				k.Upgrade = upgrade
-				if upgrade {
-					k.allowForOldBuild()
-				}
 			}})
 			if r.Violation != nil {
 				t.Errorf("%v", r.Violation)

@@ -48,13 +48,13 @@ func (k *Knobs) pickLinks(seed uint64, fill bool) {
 	k.Lease, k.ElectionTicks = k.Lease*time.Duration(ticks)/time.Duration(k.ElectionTicks), ticks
 }
 
-// allowForOldBuild adapts the settings to a build without flow control, which floods a slow link and measures no round
-// trip. In mode basic, it could otherwise fill each slot with a no-op before the proposer's value has arrived.
-func (k *Knobs) allowForOldBuild() {
-	k.Bandwidth = max(k.Bandwidth, 100e6)
-	if k.Mode == paxos.ModeBasic {
-		k.HoleTicks += int(2 * k.RoundTrip / k.Tick) // as much as newer builds add by themselves
+// holeTicks returns the hole timeout of a node that starts now. A node adds two measured round trips to it, but neither
+// end measures a link to the old build. In mode basic, no-ops could then win every slot before its value has arrived.
+func (w *world) holeTicks() int {
+	if w.k.Mode == paxos.ModeBasic && w.upgrading() {
+		return w.k.HoleTicks + int(2*w.k.RoundTrip/w.k.Tick)
 	}
+	return w.k.HoleTicks
 }
 
 // fillKnobs returns the settings of a schedule that fills the links of k.

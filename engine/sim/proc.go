@@ -255,7 +255,8 @@ func (p *proc) driverConfig() engine.DriverConfig {
 		Salt:  w.rng.Uint64,
 		Go:    p.spawn, Wait: p.wait,
 		Core: func(c *paxos.Config) {
-			c.HoleTicks, c.Alpha = w.k.HoleTicks, w.k.Alpha
+			c.HoleTicks = w.holeTicks()
+			c.Alpha = w.k.Alpha
 			c.RetransmitTicks, c.StallTicks, c.PromiseBytes, c.ApplyLagMax = w.k.RetransmitTicks, w.k.StallTicks,
 				w.k.PromiseBytes, w.k.ApplyLagMax
 			c.SuspectTicks, c.SilenceTicks = w.k.Suspect, w.k.SilenceTicks

@@ -205,8 +205,8 @@ func newWorld(o Options) *world {
 		w.k.pickAdaptive(o.Seed)
 		w.k.pickStrict(o.Seed)
 		w.k.pickInterval(o.Seed)
-		if w.k.Upgrade {
-			w.k.allowForOldBuild()
+		if w.k.Upgrade { // the older build has no flow control
+			w.k.Bandwidth = max(w.k.Bandwidth, 100e6)
 		}
 		w.k.pickWorkloads(o.Seed)
 		w.k.pickMemory(o.Seed)
