@@ -86,7 +86,7 @@ type files struct {
 
 	readErr atomic.Pointer[error] // the first error of a read
 
-	mu       sync.Mutex // keeps files from being removed, and guards manifest
+	mu       sync.Mutex // keeps removals from starting, and guards manifest
 	manifest written    // the newest manifest
 }
 
@@ -261,10 +261,13 @@ func (f *files) Stat(name string) (fs.FileInfo, error) {
 	return info, err
 }
 
+// Remove waits for a running check, which may have listed the file. Later checks cannot, because Pebble no longer uses
+// it. They must not wait while its space is freed, because commands wait for them.
 func (f *files) Remove(name string) error {
 	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.held.drop(name); f.frozen.Load() || name == ingestName {
+	f.held.drop(name)
+	f.mu.Unlock()
+	if f.frozen.Load() || name == ingestName {
 		return nil
 	}
 	return f.FS.Remove(name)

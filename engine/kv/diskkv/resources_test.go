@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -231,5 +232,37 @@ func TestManyStores(t *testing.T) {
 	}
 	if !disk.(snapshotter.WriteBuffer).WriteBufferFull() {
 		t.Error("the buffers could hold more than 50 MB together")
+	}
+}
+
+// TestCheckDoesNotWaitForRemoval lets the removal of a table hang. The scrub shares the applier's goroutine, so commands
+// would otherwise wait while the disk frees the tables of a large compaction.
+func TestCheckDoesNotWaitForRemoval(t *testing.T) {
+	removing := make(chan struct{})
+	resume := make(chan struct{})
+	_, db := openInMemory(t, func(op errorfs.Op, name string) error {
+		if op == errorfs.OpRemove && isTable(name) {
+			close(removing)
+			<-resume
+		}
+		return nil
+	})
+	const obsolete = "000999.sst"
+	must(0, must(db.fs.Create(obsolete)).Close())
+	var remover sync.WaitGroup
+	defer remover.Wait()
+	defer close(resume)
+	remover.Go(func() { _ = db.files.Remove(obsolete) })
+	<-removing
+	checked := make(chan error, 1)
+	go func() {
+		_, err := db.Check(nil)
+		checked <- err
+	}()
+	select {
+	case err := <-checked:
+		must(0, err)
+	case <-time.After(time.Minute):
+		t.Error("the check waits for the removal")
 	}
 }
