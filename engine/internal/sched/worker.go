@@ -143,6 +143,9 @@ func (w *worker) round() {
 // awaitBurst lets a burst of proposals finish arriving before a leader cuts a batch, by yielding as long as the queues
 // keep growing. Otherwise the first commands of a burst would get a slot to themselves, which costs far more than the
 // wait. A burst of reads shares one quorum round in the same way.
+//
+// It gives up after a tick. If other goroutines occupy the CPUs, a yield takes so long that even a light load adds to the
+// queues during each one.
 func (w *worker) awaitBurst() {
 	i := slices.IndexFunc(w.woken, func(i int) bool { return w.loops[i].ExpectsBursts() })
 	if i < 0 {
@@ -153,13 +156,15 @@ func (w *worker) awaitBurst() {
 		others, _ := w.ready.Len()
 		return others + leader.Waiting()
 	}
-	for n, i := waiting(), 0; i < burstYields; i++ {
+	before := waiting()
+	deadline := w.c.Now() + int64(w.c.Tick)
+	for range burstYields {
 		runtime.Gosched()
-		now := waiting()
-		if now == n {
+		after := waiting()
+		if after == before || w.c.Now() >= deadline {
 			break
 		}
-		n = now
+		before = after
 	}
 	w.more = w.ready.Swap(w.more)
 	w.woken = append(w.woken, w.more...)

@@ -69,6 +69,36 @@ func TestRoundFlushesAfterAllSteps(t *testing.T) {
 	}
 }
 
+// burstyLoop is a leader whose queue grows during every yield.
+type burstyLoop struct {
+	fakeLoop
+	looks int // calls of Waiting
+}
+
+func (l *burstyLoop) ExpectsBursts() bool { return true }
+
+func (l *burstyLoop) Waiting() int {
+	l.looks++
+	return l.looks
+}
+
+// TestBurstIsAwaitedForOneTick checks that slow yields do not keep a leader from its commands and heartbeats, and that
+// fast ones still collect a burst.
+func TestBurstIsAwaitedForOneTick(t *testing.T) {
+	const tick = 10 * time.Millisecond
+	for yieldTime, want := range map[time.Duration]int{time.Microsecond: burstYields, tick / 4: 4, 2 * tick: 1} {
+		leader := &burstyLoop{deadline: Never}
+		now := func() int64 { return int64(leader.looks) * int64(yieldTime) }
+		s := New(Config{Loops: 1, Workers: 1, Now: now, Tick: tick})
+		s.workers[0].start([]Loop{leader})
+		s.Wake(0)
+		s.workers[0].round()
+		if yields := leader.looks - 1; yields != want {
+			t.Errorf("%d yields of %v each, want %d", yields, yieldTime, want)
+		}
+	}
+}
+
 // TestOverdueLoopsShareTheBudget keeps far more loops overdue than a tick allows for. The first loops must run in every
 // tick, so that their elections finish, and no other loop may starve.
 func TestOverdueLoopsShareTheBudget(t *testing.T) {
