@@ -38,7 +38,7 @@ type Config struct {
 	Workers int // maximum number of goroutines
 
 	Now  func() int64  // the clock of the loops' deadlines, in nanoseconds
-	Tick time.Duration // how long loops wait if too many deadlines pass at once
+	Tick time.Duration // how long loops wait for a burst, or if too many deadlines pass at once
 }
 
 // Scheduler runs many loops on a few workers. Each loop always belongs to the same worker, so its steps and its output stay

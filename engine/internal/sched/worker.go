@@ -144,8 +144,8 @@ func (w *worker) round() {
 // keep growing. Otherwise the first commands of a burst would get a slot to themselves, which costs far more than the
 // wait. A burst of reads shares one quorum round in the same way.
 //
-// It gives up after a tick. If other goroutines occupy the CPUs, a yield takes so long that even a light load adds to the
-// queues during each one.
+// awaitBurst stops yielding once a tick has passed. If other goroutines occupy the CPUs, a yield takes so long that
+// even a light load adds to the queues during each one.
 func (w *worker) awaitBurst() {
 	i := slices.IndexFunc(w.woken, func(i int) bool { return w.loops[i].ExpectsBursts() })
 	if i < 0 {

@@ -27,7 +27,7 @@ func Close(f *os.File) {
 	defer f.Close() // closing frees the remaining space
 	var st unix.Stat_t
 	if unix.Fstat(int(f.Fd()), &st) != nil || st.Size <= step || st.Nlink > 0 || !onlyUser(f) {
-		return // the file is small, or still in use through a hard link or another open descriptor
+		return // the file is small, still has a name, or is open elsewhere
 	}
 	for size := st.Size - step; size > 0 && f.Truncate(size) == nil; size -= step {
 	}

@@ -261,8 +261,8 @@ func (f *files) Stat(name string) (fs.FileInfo, error) {
 	return info, err
 }
 
-// Remove waits for a running check, which may have listed the file. Later checks cannot, because Pebble no longer uses
-// it. They must not wait while its space is freed, because commands wait for them.
+// Remove takes mu only to wait for a running check, which may still read the file. A later check does not list the
+// file, because Pebble no longer uses it. The space is freed without mu, because commands wait for checks.
 func (f *files) Remove(name string) error {
 	f.mu.Lock()
 	f.held.drop(name)

@@ -253,9 +253,9 @@ func TestCheckDoesNotWaitForRemoval(t *testing.T) {
 	defer remover.Wait()
 	defer close(resume)
 	remover.Go(func() { _ = db.files.Remove(obsolete) })
-	<-removing
 	checked := make(chan error, 1)
 	go func() {
+		<-removing
 		_, err := db.Check(nil)
 		checked <- err
 	}()
@@ -263,6 +263,6 @@ func TestCheckDoesNotWaitForRemoval(t *testing.T) {
 	case err := <-checked:
 		must(0, err)
 	case <-time.After(time.Minute):
-		t.Error("the check waits for the removal")
+		t.Error("no check has ended during the removal")
 	}
 }
