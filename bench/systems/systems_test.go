@@ -3,12 +3,16 @@ package systems_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"net"
 	"os"
 	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -64,7 +68,7 @@ func run(t *testing.T, c bench.Config, faults ...string) *result.Result {
 			t.Fatal(err)
 		}
 		c.Faults = append(c.Faults, f)
-		c.Load.Duration = f.At + f.For + time.Second
+		c.Load.Duration = max(c.Load.Duration, f.At+f.For+time.Second)
 	}
 	r, err := bench.Run(t.Context(), c)
 	if err != nil {
@@ -97,7 +101,23 @@ func TestHealthy(t *testing.T) {
 func TestShapedNetwork(t *testing.T) {
 	each(t, func(t *testing.T, _ system.System, c bench.Config) {
 		c.Network.RTT, c.Load.Values.Sizes = 40*time.Millisecond, load.FixedSize(1024)
+		// The links are counted only during the load, and a JVM can take over 10 s to start on a busy machine. So the
+		// load ends 4 s after the restarted node has caught up, which also covers the second fault. Only the log
+		// reports that moment during the run.
+		enough, stop := context.WithCancel(t.Context())
+		defer stop()
+		c.Enough = enough.Done()
+		c.Load.Duration = time.Minute
+		c.Log = func(format string, args ...any) {
+			line := fmt.Sprintf(format, args...)
+			if strings.HasPrefix(line, "restart") && strings.Contains(line, "caught up") {
+				time.AfterFunc(4*time.Second, stop)
+			}
+		}
 		r := run(t, c, "restart:follower@1s+1s", "clients:leader@5s+500ms")
+		if enough.Err() == nil || len(r.Faults) != 2 {
+			t.Fatalf("the load did not end after the node caught up and both faults were healed: %+v", r.Faults)
+		}
 		if wantSafe(t, r); r.Latency.Writes.P50 < int64(c.Network.RTT) || r.Link.Amplification < 1 || r.Faults[0].CaughtUp <= 0 {
 			t.Errorf("writes %+v, link %+v, faults %+v", r.Latency.Writes, r.Link, r.Faults)
 		}
@@ -157,6 +177,42 @@ func TestProgramsIncludeJava(t *testing.T) {
 		t.Errorf("with another Java, etcd has %q instead of %q, and ZooKeeper %q instead of %q",
 			sums("etcd"), etcd, sums("zookeeper"), zookeeper)
 	}
+}
+
+// TestZooKeeperVersion checks that Prepare fails, and so is retried, if it cannot read the version of a cluster that
+// the benchmark started. Otherwise the result would have no version. A running cluster may hide its version.
+func TestZooKeeperVersion(t *testing.T) {
+	s := &zookeeper.System{}
+	c := startNode(t, s, nil)
+	node := c.Nodes[0][0]
+	for running, want := range map[bool]error{false: syscall.ECONNREFUSED, true: nil} {
+		c.Running = running
+		c.Nodes[0][0] = forwardOnce(t, node) // the session gets through, but the request for the version does not
+		if _, err := s.Prepare(t.Context(), c); !errors.Is(err, want) {
+			t.Errorf("running %t: got %v, want %v", running, err, want)
+		}
+	}
+}
+
+// forwardOnce returns an address that forwards its first connection to target, and refuses all later ones.
+func forwardOnce(t *testing.T, target string) string {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	t.Cleanup(func() { listener.Close() })
+	server, err := net.Dial("tcp", target)
+	must(t, err)
+	go func() {
+		defer server.Close()
+		client, err := listener.Accept()
+		if err != nil {
+			return
+		}
+		defer client.Close()
+		listener.Close()
+		go io.Copy(client, server)
+		_, _ = io.Copy(server, client)
+	}()
+	return listener.Addr().String()
 }
 
 // TestOddPath checks that each adapter encodes the data directory for the file that receives it. Otherwise a server

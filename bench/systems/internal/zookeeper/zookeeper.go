@@ -239,6 +239,8 @@ func (s *System) Prepare(ctx context.Context, c system.Cluster) (system.Descript
 	d := system.Description{Linearizable: false}
 	if fields, err := srvr(ctx, cl.secure, cl.conn.Server()); err == nil {
 		d.Version, _, _ = strings.Cut(fields["Zookeeper version"], "-")
+	} else if !c.Running { // a running cluster may be behind a proxy that does not forward srvr
+		return system.Description{}, fmt.Errorf("reading the version: %w", err)
 	}
 	if !c.Running {
 		sync := "sync: never (forceSync=no)"
