@@ -160,6 +160,12 @@ func TestLargeStateIsSeldomTransferred(t *testing.T) {
 		return c.level(1) >= feature.LongLog && c.level(2) >= feature.LongLog
 	})
 	c.fill()
+	// If a node started late and fetched the first slot, the sender keeps its whole log for a while. A wiped node would
+	// then need no snapshot. A log is trimmed only at a commit, so the writes must go on.
+	testcluster.Eventually(t, "the logs are trimmed", func() bool {
+		c.write(1)
+		return c.Nodes[1].Group(1).Status().Trimmed > 0 && c.Nodes[2].Group(1).Status().Trimmed > 0
+	})
 	senders := func() (n int) { return min(len(c.snapshots(1)), 1) + min(len(c.snapshots(2)), 1) }
 	c.Stop(3)
 	c.write(100)
