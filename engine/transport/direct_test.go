@@ -52,8 +52,9 @@ func TestPartialDirectWrite(t *testing.T) {
 func testPartialDirectWrite(t *testing.T, more int) {
 	mark := wire.Outstanding()
 	lns, addrs := bind(t, 2)
-	a := open(t, Config{Self: 1, Listener: lns[0], Peers: addrs})
-	b := open(t, Config{Self: 2, Listener: lns[1], Peers: addrs})
+	// Pings are off. A ping wakes the worker, which would write the remainder even if Send had failed to wake it.
+	a := open(t, Config{Self: 1, Listener: lns[0], Peers: addrs, checkEvery: time.Hour})
+	b := open(t, Config{Self: 2, Listener: lns[1], Peers: addrs, checkEvery: time.Hour})
 	a.Serve(discard)
 	gate := make(chan struct{})
 	got := make(inbox, 1<<16)
@@ -67,15 +68,18 @@ func testPartialDirectWrite(t *testing.T, more int) {
 	sent := uint64(0)
 	send := func(size int) {
 		begun := time.Now()
-		if a.Send(2, newFrame(1, size, sent)) {
-			sent++
+		if !a.Send(2, newFrame(1, size, sent)) {
+			t.Fatalf("frame %d was dropped", sent)
 		}
+		sent++
 		if took := time.Since(begun); took > 2*time.Second {
 			t.Fatalf("Send took %v: it waited for the peer", took)
 		}
 	}
 	behind := func() bool { return l.slot.conn.Load().direct.behind.Load() }
 	for !behind() {
+		// The kernel may have found room for an earlier remainder. A send is direct only once the worker has finished.
+		eventually(t, "the worker is idle", func() bool { return !l.slot.armed.Load() })
 		if send(5000 + int(sent)%1000); sent == 1<<15 {
 			t.Fatal("the socket is still not full after 150 MB")
 		}
@@ -83,7 +87,6 @@ func testPartialDirectWrite(t *testing.T, more int) {
 	for range more { // these frames queue up behind the partly written one
 		send(300)
 	}
-	eventually(t, "the worker has the token", func() bool { return l.slot.armed.Load() })
 	close(gate)
 	for want := range sent {
 		if n, _ := got.next(t); n != want {
