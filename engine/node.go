@@ -161,6 +161,7 @@ func Open(c Config) (*Node, error) {
 	}
 	n.savePeers()
 	n.loadDuties()
+	n.fileFacts.measureDisk(c.Dir) // the first status request may have to use the cached values
 	chosen := chosenSlots(cores)
 	n.start(cores)
 	if n.checkLog(chosen) != nil || errors.Is(n.Err(), ErrSecondCluster) {

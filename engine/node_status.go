@@ -95,12 +95,16 @@ func (f *fileFacts) read(n *Node, s *NodeStatus) {
 }
 
 func (f *fileFacts) ask(n *Node) {
-	if free, size, err := headroom.DiskSpace(n.c.Dir); err == nil {
+	f.measureDisk(n.c.Dir)
+	n.repairs.Refresh()
+	n.certificate.Refresh()
+}
+
+func (f *fileFacts) measureDisk(dir string) {
+	if free, size, err := headroom.DiskSpace(dir); err == nil {
 		f.free.Store(free)
 		f.size.Store(size)
 	}
-	n.repairs.Refresh()
-	n.certificate.Refresh()
 }
 
 // about returns the NodeStatus for group g. If g is nil, SnapshotBytes is left out. It works even if the node's
