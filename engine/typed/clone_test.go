@@ -90,6 +90,42 @@ func TestCloneComparesLargeState(t *testing.T) {
 	})
 }
 
+// idleComparisonWait is how long after its last command a group may start the hash that its nodes compare: one round of
+// package admission to see that the group is idle, and then up to idleHashEvery rounds.
+const idleComparisonWait = 65 * time.Second
+
+// A slow hash postpones the next one, but the last state of an idle group must still be compared.
+func TestSlowHashDelaysComparison(t *testing.T) {
+	type state struct {
+		A   slowValue
+		Odd int32
+	}
+	var calls atomic.Int32
+	app := New[state]().Clone(func(*state) {})
+	app.Migrate(1, func(*state, Env) {}) // a hash then encodes A too
+	NewCommand(app, "add", func(s *state, _ Env, n int) (int, error) {
+		*s = state{slowValue{1}, int32(n) * calls.Add(1)}
+		return 0, nil
+	})
+	synctest.Test(t, func(t *testing.T) {
+		beforeIdleRound := time.After(53 * time.Second) // the worst time for a last command
+		c := newCluster(t, false, program{app.NewStateMachine, 1, 0})
+		reported := func() bool { return strings.Contains(c.log.String(), "differ from this node's") }
+		c.add(0, 0)
+		<-beforeIdleRound
+		c.add(0, 0) // uses up the periodic sample, so the next command gets none
+		c.add(1, 0)
+		time.Sleep(idleComparisonWait / 2)
+		if reported() {
+			t.Fatal("the slow hash has not postponed the next one")
+		}
+		time.Sleep(idleComparisonWait / 2)
+		if !reported() {
+			t.Fatal("the states were not compared")
+		}
+	})
+}
+
 // A snapshot must not see later changes through a field that the function has missed, and must keep shared pointers shared.
 func TestCloneMissesField(t *testing.T) {
 	type user struct {

@@ -50,14 +50,21 @@ func withOldData(t *testing.T, test func(*testing.T, *cluster), sizes ...int) {
 	}
 }
 
-// awaitStatus waits until 'paxbench status' has a finding or a note with the text.
+// awaitStatus waits until 'paxbench status' has a finding or a note with the text. A finding may need the nodes to compare
+// their states, which takes about a minute if a busy machine has made one hash slow.
 func (c *cluster) awaitStatus(text string) {
 	c.t.Helper()
 	targets := strings.Join(slices.Collect(maps.Values(c.Members)), ",")
-	testcluster.Eventually(c.t, "status says "+text, func() bool {
-		out, _ := exec.Command(paxbench, "status", "--cluster-id", "1", "--targets", targets).Output()
-		return strings.Contains(strings.Join(strings.Fields(string(out)), " "), text)
-	})
+	deadline := time.Now().Add(idleComparisonWait + 30*time.Second)
+	for {
+		out, err := exec.Command(paxbench, "status", "--cluster-id", "1", "--targets", targets).CombinedOutput()
+		if strings.Contains(strings.Join(strings.Fields(string(out)), " "), text) {
+			return
+		}
+		if time.Now().After(deadline) {
+			c.t.Fatalf("status never said %q. Its last run (%v) printed:\n%s", text, err, out)
+		}
+	}
 }
 
 // A node that is closed under load must leave no command for the next build to execute.
