@@ -50,14 +50,19 @@ func withOldData(t *testing.T, test func(*testing.T, *cluster), sizes ...int) {
 	}
 }
 
-// awaitStatus waits until 'paxbench status' has a finding or a note with the text. A finding may need the nodes to compare
-// their states, which takes about a minute if a busy machine has made one hash slow.
+// awaitStatus waits until 'paxbench status' has a finding or a note with the text.
 func (c *cluster) awaitStatus(text string) {
 	c.t.Helper()
+	c.awaitLateStatus(text, 0)
+}
+
+// awaitLateStatus is awaitStatus for a text that the nodes may delay.
+func (c *cluster) awaitLateStatus(text string, delay time.Duration) {
+	c.t.Helper()
 	targets := strings.Join(slices.Collect(maps.Values(c.Members)), ",")
-	deadline := time.Now().Add(idleComparisonWait + 30*time.Second)
+	deadline := time.Now().Add(delay + 30*time.Second)
 	for {
-		out, err := exec.Command(paxbench, "status", "--cluster-id", "1", "--targets", targets).CombinedOutput()
+		out, err := exec.Command(paxbench, "status", "--cluster-id", "1", "--targets", targets).Output()
 		if strings.Contains(strings.Join(strings.Fields(string(out)), " "), text) {
 			return
 		}
@@ -394,5 +399,5 @@ func TestStatusShowsBuild(t *testing.T) {
 	c.add(1, 1)
 	c.awaitStatus("commands fill the new field typed.widerAccount.New")
 	check(t, c.deploy(plainBank, 1))
-	c.awaitStatus("node 2 takes no snapshots")
+	c.awaitLateStatus("node 2 takes no snapshots", idleComparisonWait) // a busy machine can make any hash slow
 }
