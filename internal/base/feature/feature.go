@@ -47,7 +47,7 @@ const (
 	PlainLocks    = 5 // kv: a lock that is taken with a conditional write may exceed the ceiling
 )
 
-// Level 6, unreleased.
+// Level 6, released in v0.9.0.
 const (
 	SizedSteps   = 6 // kv: the proposer states the size of a step of cleanup, and may expire one key ahead of the others
 	InviteChecks = 6 // before a leader invites a node, it asks the groups to which it does not belong

@@ -21,6 +21,7 @@ var Commits = []string{
 	"801ef620",
 	"b925f08d",
 	"a479e057",
+	"9649f3bd",
 }
 
 // checkout returns the root of the repository.
