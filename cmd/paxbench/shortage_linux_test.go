@@ -324,7 +324,7 @@ func TestUpgradeToCeilings(t *testing.T) {
 	awaitGrowth(raw, kv.StatusOK)
 	c.kill(3)
 	awaitGrowth(raw, kv.StatusQuota)
-	c.oldRefuses("the cluster is at level 6", c.args(3)...)
+	c.oldRefuses("the cluster is at level 7", c.args(3)...)
 }
 
 // exhaustedCgroup returns a cgroup whose memory other processes have taken.
@@ -394,5 +394,5 @@ func TestUpgradeToReceiptExpiry(t *testing.T) {
 		t.Error("the young receipt is gone, or the lock is refused")
 	}
 	c.kill(3)
-	c.oldRefuses("the cluster is at level 6", c.args(3)...)
+	c.oldRefuses("the cluster is at level 7", c.args(3)...)
 }

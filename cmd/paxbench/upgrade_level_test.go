@@ -80,13 +80,13 @@ func TestUpgradeFromLevel1(t *testing.T) {
 	c.run(c.old, 4, "--join", "--bootstrap") // it connects, but is not a member
 	l.goesOn(t)
 	c.swap(program, 2)
-	for _, line := range []string{"cluster_level=6 previous_level=1", "node 4 runs a build that does not support level 6"} {
+	for _, line := range []string{"cluster_level=7 previous_level=1", "node 4 runs a build that does not support level 7"} {
 		testcluster.Eventually(t, "node 1 logs "+line, func() bool { return strings.Contains(c.servers[1].log.String(), line) })
 	}
 	for id := range wire.NodeID(3) {
 		testcluster.Eventually(t, "the level is 6", func() bool { return c.hasLevel(id+1, 6) })
 	}
-	raw.await("the store is at level 6", func(s kv.Stats) bool { return s.Level == 6 })
+	raw.await("the store is at level 7", func(s kv.Stats) bool { return s.Level == 7 })
 
 	backup := filepath.Join(t.TempDir(), "backup")
 	if code, _, errs := spawn(t, "backup", "--targets", c.addrs[1], "--cluster-id", "7", "-o", backup); code != exitOK {
@@ -97,11 +97,11 @@ func TestUpgradeFromLevel1(t *testing.T) {
 		if code == exitOK {
 			t.Fatal("the old build was added")
 		}
-		return strings.Contains(errs, "does not support level 6")
+		return strings.Contains(errs, "does not support level 7")
 	}, "add", "4="+c.addrs[4])
 	c.audit(l, 1, 2, 3)
 	c.kill(3)
-	c.oldRefuses("the cluster is at level 6, this build supports level 1", c.args(3)...)
+	c.oldRefuses("the cluster is at level 7, this build supports level 1", c.args(3)...)
 }
 
 // TestUpgradeToValueFiles checks that the last release without value files reads the large values that this build has

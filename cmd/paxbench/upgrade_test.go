@@ -173,7 +173,7 @@ func (c *upgradeCluster) awaitRequired() {
 		testcluster.Eventually(c.t, fmt.Sprintf("node %d requires the descriptor", id), func() bool {
 			p, _ := os.ReadFile(filepath.Join(c.dirs[id], "descriptor"))
 			return bytes.Contains(p, []byte("\ninitial_members 1,2,3\n")) &&
-				bytes.Contains(p, []byte("\nlevel 6\n"))
+				bytes.Contains(p, []byte("\nlevel 7\n"))
 		})
 	}
 }

@@ -3,7 +3,7 @@
 package feature
 
 // Highest is the highest level that this build supports. Builds up to v0.3.0 support level 0.
-const Highest = 6
+const Highest = 7
 
 // Level 1, released in v0.4.0.
 const (
@@ -51,4 +51,9 @@ const (
 const (
 	SizedSteps   = 6 // kv: the proposer states the size of a step of cleanup, and may expire one key ahead of the others
 	InviteChecks = 6 // before a leader invites a node, it asks the groups to which it does not belong
+)
+
+// Level 7, unreleased.
+const (
+	Divergence = 7 // replicas compare typed states of every size, and one that differs stops
 )
