@@ -133,11 +133,13 @@ func TestConfigLimits(t *testing.T) {
 	}
 	for name, c := range map[string]struct{ text, want string }{
 		"large":       {strings.Repeat("# comment\n", 30_000), "limit of 256 KiB"},
-		"brackets":    {"slo: " + strings.Repeat("[", 100_000) + strings.Repeat("]", 100_000), "limit of 8 levels"},
-		"braces":      {"slo: " + strings.Repeat("{a: ", 1000), "limit of 8 levels"},
-		"dashes":      {"slo:\n" + strings.Repeat("- ", 1000) + "x\n", "limit of 8 levels"},
-		"indentation": {indented.String(), "limit of 8 levels"},
-		"documents":   {strings.Repeat("---\n", 20_000), "limit of 10000 YAML tokens"},
+		"brackets":    {"slo: " + strings.Repeat("[", 100_000) + strings.Repeat("]", 100_000), "max depth of 8"},
+		"braces":      {"slo: " + strings.Repeat("{a: ", 1000), "max depth of 8"},
+		"dashes":      {"slo:\n" + strings.Repeat("- ", 1000) + "x\n", "max depth of 8"},
+		"indentation": {indented.String(), "max depth of 8"},
+		"documents":   {strings.Repeat("---\n", 20_000) + "nodez: 3\n", "line 20001: unknown setting"},
+		"tag":         {"--- !!null [a]\n", "tags"},
+		"long alias":  {"slo: *" + strings.Repeat("a", 10_000), "invalid YAML"},
 		"aliases":     {"fault: &a [x, x]\nslo: [*a, *a]\n", "aliases"},
 		"long key":    {strings.Repeat("k", 10_000) + ": 1\n", "unknown setting"},
 	} {
@@ -145,6 +147,21 @@ func TestConfigLimits(t *testing.T) {
 		if code != exitUsage || !strings.Contains(errs, c.want) || !strings.Contains(errs, "settings.yaml") ||
 			len(errs) > 500 {
 			t.Errorf("%s: exit %d, want %q in: %.600s", name, code, c.want, errs)
+		}
+	}
+}
+
+// TestConfigDocuments checks that no setting is lost in a file that is joined from several YAML documents.
+func TestConfigDocuments(t *testing.T) {
+	t.Parallel()
+	for _, between := range []string{
+		"---\n", "---\n---\n", "---\n# window: 32\n---\n", "...\n---\n...\n---\n", "--- ~\n---\n", "--- {}\n---\n",
+		"---\r\n\r\n---\r\n", "...\n%YAML 1.1\n---\n",
+	} {
+		file := tempConfig(t, "---\nnode: 2\n"+between+"tls: certs/node-2\n---\n")
+		code, out, errs := call(nil, "serve", "--print-config", "--config", file)
+		if code != exitOK || !strings.Contains(out, "node: 2 ") || !strings.Contains(out, "tls: certs/node-2 ") {
+			t.Errorf("with %q: exit %d\n%s%s", between, code, out, errs)
 		}
 	}
 }

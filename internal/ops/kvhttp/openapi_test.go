@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/goccy/go-yaml"
+	"go.yaml.in/yaml/v4"
 )
 
 // node is a part of the OpenAPI file.
@@ -19,7 +19,10 @@ type node = map[string]any
 var spec = sync.OnceValue(func() (root node) {
 	p, err := os.ReadFile("../../../docs/reference/openapi.yaml")
 	if err == nil {
-		p, err = yaml.YAMLToJSON(p)
+		err = yaml.Load(p, &root)
+	}
+	if err == nil { // by way of JSON, so that values have the same types as those in a response
+		p, err = json.Marshal(root)
 	}
 	if err == nil {
 		err = json.Unmarshal(p, &root)
