@@ -30,6 +30,7 @@ x-environment: &environment
   PAXBENCH_KV_AUTO_COMPACT: "true" # not a flag, so that an older image still starts
   PAXBENCH_KV_HTTP: 0.0.0.0:8001
   PAXBENCH_STORE: ${NODE_STORE:-memory}
+  PAXBENCH_INSECURE: "true" # the ports are published only on 127.0.0.1; set NODE_TLS before you change that
   PAXBENCH_TLS: ${NODE_TLS:-}
   PAXBENCH_PLAIN_TOO: ${NODE_PLAIN_TOO:-false}
   GOMEMLIMIT: ${NODE_GOMEMLIMIT:-}

@@ -1,5 +1,6 @@
 # A three-node cluster for Kubernetes 1.30 or newer: kubectl apply -f deploy/kubernetes.yaml
 # It has run on no Kubernetes cluster, so try it in staging first.
+# First create the secret paxbench-certs: see "Kubernetes" in docs/operate/deploy.md.
 # Each pod has a stable name and its own volume. Its IP address may change on every restart.
 apiVersion: v1
 kind: ConfigMap
@@ -7,24 +8,20 @@ metadata:
   name: paxbench
   labels: {app: paxbench}
 # The --config file of each pod. To repair or replace one node, change only its entry: see "Kubernetes" in
-# docs/operate/deploy.md. For TLS, create the secret paxbench-certs and enable the tls lines. For a state larger
-# than the memory, enable the store lines.
+# docs/operate/deploy.md. For a state larger than the memory, enable the store lines.
 data:
   paxbench-1: |
     node: 1
     peers: 1=paxbench-1.paxbench:7001,2=paxbench-2.paxbench:7001,3=paxbench-3.paxbench:7001
     # store: disk
-    # tls: /certs/node-1
   paxbench-2: |
     node: 2
     peers: 1=paxbench-1.paxbench:7001,2=paxbench-2.paxbench:7001,3=paxbench-3.paxbench:7001
     # store: disk
-    # tls: /certs/node-2
   paxbench-3: |
     node: 3
     peers: 1=paxbench-1.paxbench:7001,2=paxbench-2.paxbench:7001,3=paxbench-3.paxbench:7001
     # store: disk
-    # tls: /certs/node-3
 ---
 apiVersion: v1
 kind: Service
@@ -122,11 +119,13 @@ spec:
             - --cluster-id=7
             - --config=/config/$(POD_NAME)
             - --listen=0.0.0.0:7001
+            - --tls=/certs/node
             - --http=0.0.0.0:7002
             - --data-dir=/data
           env:
             - {name: PAXBENCH_KV_AUTO_COMPACT, value: "true"} # not a flag, so that an older image still starts
             - {name: PAXBENCH_KV_HTTP, value: "0.0.0.0:8001"}
+            - {name: PAXBENCH_TLS, value: /admin/client-admin} # for kubectl exec; the node's flag overrides it
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
@@ -159,13 +158,19 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
-            - {name: certs, mountPath: /certs, readOnly: true}
+            # Only this pod's key. Such mounts do not follow changes of the secret, so a renewal needs a restart.
+            - {name: certs, mountPath: /certs/ca.crt, subPath: ca.crt, readOnly: true}
+            - {name: certs, mountPath: /certs/node.crt, subPathExpr: $(POD_NAME).crt, readOnly: true}
+            - {name: certs, mountPath: /certs/node.key, subPathExpr: $(POD_NAME).key, readOnly: true}
+            - {name: admin, mountPath: /admin, readOnly: true}
             - {name: config, mountPath: /config, readOnly: true}
       volumes:
         - name: config
           configMap: {name: paxbench}
         - name: certs
-          secret: {secretName: paxbench-certs, optional: true}
+          secret: {secretName: paxbench-certs}
+        - name: admin
+          secret: {secretName: paxbench-admin, optional: true} # exists only while an operator runs a recipe
   volumeClaimTemplates:
     - metadata:
         name: data

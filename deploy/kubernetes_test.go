@@ -54,9 +54,9 @@ func TestSettingsThatNoRunCovers(t *testing.T) {
 		ownership = "fsGroupChangePolicy: OnRootMismatch"
 	)
 	for file, settings := range map[string][]string{
-		"kubernetes.yaml":         {taints, zones, ownership, "memory: 1Gi", "preStop: {sleep:"},
+		"kubernetes.yaml":         {taints, zones, ownership, "memory: 1Gi", "preStop: {sleep:", "subPathExpr: $(POD_NAME).key"},
 		"kubernetes-restore.yaml": {taints, zones, ownership},
-		"paxbench.service":        {"RequiresMountsFor=/var/lib/private/paxbench"},
+		"paxbench.service":        {"RequiresMountsFor=/var/lib/private/paxbench", "SupplementaryGroups=paxbench-tls"},
 		"compose.yaml":            {"PAXBENCH_STORE: ${NODE_STORE:-memory}"},
 	} {
 		text, err := os.ReadFile(file)

@@ -54,6 +54,9 @@ type Config struct {
 	// Dir is the node's data directory. The log is stored in Dir/wal and snapshots in Dir/snap. The directory is the
 	// node's identity: never start a node on another node's directory or on one that was emptied, and never use a
 	// directory in two processes at once.
+	//
+	// Open refuses a file system in memory, such as tmpfs, unless the fsync policy is never. Under "go test", it accepts
+	// the one that holds the temporary directory.
 	Dir string
 
 	// Join marks a node that was not an initial member of the cluster. Such a node replicates the log, and starts
@@ -182,12 +185,16 @@ type Config struct {
 
 	// TLS, if set, encrypts all of the node's connections. Peers and clients must present a certificate from the same
 	// authority, which determines their identity and permissions. Package certs documents the format and can create and
-	// load the files (certs.Files). Without TLS, anyone who can reach the port has full access.
+	// load the files (certs.Files).
 	//
 	// PlainToo makes the node accept plaintext connections as well. Use it while migrating a running cluster to TLS one
 	// node at a time.
 	TLS      *tls.Config
 	PlainToo bool
+
+	// Insecure lets a node without TLS listen on an address other than loopback. Anyone who can reach that address can
+	// then read, write and change the members. Without Insecure, Open refuses such an address.
+	Insecure bool
 
 	// ClientsMax limits the number of client connections, and ClientsPerAddrMax the number from one IP address. The
 	// default of ClientsMax is 65536, and less in proportion if MemoryBudget is below 1 GiB. ClientsPerAddrMax defaults

@@ -18,6 +18,7 @@
 //		Cluster:    42,
 //		Members:    map[wire.NodeID]string{1: "a:7000", 2: "b:7000", 3: "c:7000"},
 //		Dir:        "/var/lib/app",
+//		TLS:        certificate, // from package transport/certs; optional on loopback
 //		Unattended: true,
 //		NewStateMachine: func(wire.GroupID) engine.StateMachine {
 //			return engine.Simple{Do: apply, Read: read, Save: save, Load: load}

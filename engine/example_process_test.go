@@ -18,7 +18,7 @@ func Example_process() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
 	id := wire.NodeID(1)
-	members := map[wire.NodeID]string{1: "10.0.0.1:7001", 2: "10.0.0.2:7001", 3: "10.0.0.3:7001"}
+	members := map[wire.NodeID]string{1: "127.0.0.1:7001", 2: "127.0.0.1:7002", 3: "127.0.0.1:7003"} // elsewhere, set TLS
 	type state struct{ Seen map[string]int }
 	app := typed.New[state]()
 	visit := typed.NewCommand(app, "visit", func(s *state, _ typed.Env, page string) (int, error) {

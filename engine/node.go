@@ -97,8 +97,9 @@ type Node struct {
 // [Group.Do] on node.Group(1), which does wait.
 //
 // Open fails if the configuration is invalid (all problems are joined into one error), if it cannot listen on the
-// address, or if the data directory is:
+// address, if that would expose the node without TLS (see Config.Insecure), or if the data directory is:
 //
+//   - in memory, as on tmpfs, and the fsync policy is not never
 //   - in use by another process: wal.ErrInUse
 //   - empty, and Bootstrap is not set: wal.ErrNotBootstrapped
 //   - not empty, and Bootstrap is set: wal.ErrHistory
@@ -123,7 +124,7 @@ func Open(c Config) (*Node, error) {
 	if c.Groups > groupsLogged {
 		n.routine = slog.LevelDebug
 	}
-	err = errors.Join(err, c.validate(), recovery.CheckFinished(c.Dir))
+	err = errors.Join(err, c.validate(), c.checkDurable(), recovery.CheckFinished(c.Dir))
 	if err == nil {
 		err = n.certificate.CheckFirst()
 	}
@@ -138,6 +139,10 @@ func Open(c Config) (*Node, error) {
 	}
 	// Listen first, so that a node that cannot bind its address leaves no data directory behind.
 	if err := n.listen(); err != nil {
+		return nil, err
+	}
+	if err := n.checkExposure(); err != nil {
+		_ = n.net.Close() // it has accepted no connection
 		return nil, err
 	}
 	n.links = n.newLinks()

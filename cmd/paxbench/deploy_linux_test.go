@@ -106,6 +106,16 @@ func (n *network) run(args string) ([]byte, error) {
 	return cmd.CombinedOutput()
 }
 
+// useTLS creates the certificates for d's nodes and for run.
+func (n *network) useTLS(d *deployment) {
+	n.t.Helper()
+	d.certs = filepath.Join(n.t.TempDir(), "certs")
+	if out, err := n.run("cert --nodes 3 --dir " + d.certs); err != nil {
+		n.t.Fatalf("%v\n%s", err, out)
+	}
+	n.env = append(n.env, "PAXBENCH_TLS="+filepath.Join(d.certs, "client-admin"))
+}
+
 // waitHealthy waits until "paxbench status" reports a healthy cluster.
 func (n *network) waitHealthy(target string) {
 	n.t.Helper()
@@ -135,6 +145,9 @@ func TestDeployedCommandLines(t *testing.T) {
 			t.Parallel()
 			d := readDeployment(t, file)
 			n := newNetwork(t)
+			if !d.published {
+				n.useTLS(&d)
+			}
 			at, nodes, dirs := map[string]string{}, [3]*exec.Cmd{}, [3]string{}
 			last := 0
 			start := func(i int) {
@@ -200,7 +213,8 @@ func TestOtherNamespace(t *testing.T) {
 		t.Run(fmt.Sprint("changed=", changed), func(t *testing.T) {
 			t.Parallel()
 			d, n := readDeployment(t, "kubernetes.yaml"), newNetwork(t)
-			other := &network{t: t, hosts: filepath.Join(t.TempDir(), "hosts")}
+			n.useTLS(&d)
+			other := &network{t: t, hosts: filepath.Join(t.TempDir(), "hosts"), env: n.env}
 			at, nodes, dirs := map[string]string{}, [3]*exec.Cmd{}, [3]string{}
 			start := func(i int, more ...string) {
 				addr := fmt.Sprint("10.77.0.", i+1)
@@ -238,7 +252,7 @@ func TestOtherNamespace(t *testing.T) {
 			if !ok {
 				t.Fatalf("unknown commands: %s", recipe)
 			}
-			n.env = []string{"PAXBENCH_PEER_DOMAIN=" + d.domain} // kubectl exec runs a command in the pod's environment
+			n.env = append(n.env, "PAXBENCH_PEER_DOMAIN="+d.domain) // kubectl exec runs a command in the pod's environment
 			for i := 1; changed && i <= 3; i++ {
 				must(n, strings.NewReplacer("127.0.0.1:7001", first,
 					"1=paxbench-1", fmt.Sprintf("%d=paxbench-%[1]d", i)).Replace(move))

@@ -25,6 +25,7 @@ type deployment struct {
 	hosts [3]string          // host names of the nodes
 	stop  time.Duration      // grace period between SIGTERM and SIGKILL
 
+	certs     string // certificate directory; if it is empty, command turns TLS off
 	domain    string // under Kubernetes, the value of PAXBENCH_PEER_DOMAIN, which env leaves out
 	published bool   // clients connect through ports published on the host, which this test does not emulate
 }
@@ -60,7 +61,10 @@ func readDeployment(t *testing.T, file string) (d deployment) {
 		if len(d.args) > 1 {
 			t.Errorf("node.env cannot override the flags %q", d.args[1:])
 		}
-		env := strings.Fields(regexp.MustCompile(`(?m)^Environment=(.*)$`).FindStringSubmatch(text)[1])
+		var env []string
+		for _, line := range regexp.MustCompile(`(?m)^Environment=(.*)$`).FindAllStringSubmatch(text, -1) {
+			env = append(env, strings.Fields(line[1])...)
+		}
 		for _, line := range regexp.MustCompile(`(?m)^#   (PAXBENCH_.*)$`).FindAllStringSubmatch(text, -1) {
 			env = append(env, line[1])
 		}
@@ -95,8 +99,9 @@ func readDeployment(t *testing.T, file string) (d deployment) {
 			d.published = true
 		}
 		d.env = func(i int) []string {
-			return []string{fmt.Sprint("PAXBENCH_NODE=", i),
-				"PAXBENCH_PEERS=" + compose.Services[fmt.Sprint("n", i)].Environment["PAXBENCH_PEERS"]}
+			env := compose.Services[fmt.Sprint("n", i)].Environment
+			return []string{fmt.Sprint("PAXBENCH_NODE=", i), "PAXBENCH_PEERS=" + env["PAXBENCH_PEERS"],
+				"PAXBENCH_INSECURE=" + env["PAXBENCH_INSECURE"]}
 		}
 		d.stop = seconds(`stop_grace_period: (\d+)s`)
 	case "kubernetes.yaml":
@@ -157,6 +162,11 @@ func (d deployment) settings() string {
 func (d deployment) command(t *testing.T, i int, dir string, replacements ...string) (env, args []string) {
 	t.Helper()
 	config := filepath.Join(t.TempDir(), "config")
+	cert := ""
+	if d.certs != "" {
+		cert = filepath.Join(d.certs, fmt.Sprint("node-", i))
+	}
+	replacements = append(replacements, "/etc/paxbench/node", cert, "/certs/node", cert)
 	r := strings.NewReplacer(append(replacements, "%S/paxbench", dir, "/data", dir, "/config/$(POD_NAME)", config)...)
 	if err := os.WriteFile(config, []byte(r.Replace(d.pods[fmt.Sprint("paxbench-", i)])), 0o600); err != nil {
 		t.Fatal(err)

@@ -47,6 +47,7 @@ func TestKVCommands(t *testing.T) {
 
 	expect("put d 1 --if-version 1", exitNoMatch, "has version 0")
 	expect("put d 1 --absent --ttl 1h", exitOK, "version 1\n")
+	expect("put d", exitUsage, "standard input is empty") // the transaction below finds version 1
 	expect("put d 1 --ttl 0s", exitUsage, "above 0s")
 	expect("put d 1 --idempotency-key=", exitUsage, "is empty")
 	expect("delete d --if-version 0", exitNoMatch, "has version 1")

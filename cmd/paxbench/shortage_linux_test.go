@@ -79,7 +79,7 @@ func TestFullDiskIsRescued(t *testing.T) {
 			disk := filepath.Dir(c.dirs[1])
 			noError(t, unix.Mount("tmpfs", disk, "tmpfs", 0, "size=128m"))
 			t.Cleanup(func() { noError(t, unix.Unmount(disk, unix.MNT_DETACH)) })
-			args := serveArgs(1, c.dirs[1], c.peers[1], "--store", store)
+			args := serveArgs(1, c.dirs[1], c.peers[1], "--store", store, "--fsync", "never") // the disk is a tmpfs
 			c.servers[1] = startServer(t, append(args, "--bootstrap")...)
 			raw := dialRaw(t, c.addrs[1])
 			if mib := fillStore(c, raw); mib < fits {
@@ -127,6 +127,7 @@ func newFullCluster(t *testing.T) fullCluster {
 
 func (c fullCluster) start(id wire.NodeID, more ...string) {
 	more = append(more, "--store", "disk", "--election-timeout", "2s", "--keep-slow-leader") // the advice depends on the leader
+	more = append(more, "--fsync", "never")                                                  // the disks are tmpfs
 	c.servers[id] = startServer(c.t, serveArgs(int(id), c.dirs[id], c.peers[id], more...)...)
 }
 

@@ -430,7 +430,7 @@ var reviewed = map[string]string{
 	"verify": "timeout format",
 	"serve": `node cluster-id listen peers peer-addrs data-dir accept-torn-tail rejoin rebuild-store bootstrap start join prefer tls
 		max-clients max-clients-per-addr strict-torn-tail peer-domain hold-upgrade shortage-warn-only
-		plain-too procs ready log-format http pprof with-parent with-disk-control mode backoff learn quorum auxiliary sm
+		insecure kv-http-hosts plain-too procs ready log-format http pprof with-parent with-disk-control mode backoff learn quorum auxiliary sm
 		fsync batch-bytes batch-delay window compress snapshot-bytes retain-bytes lease groups store kv-http segment-bytes
 		batch-interval memory-budget join-via join-as-replica
 		kv-quota kv-auto-compact election-timeout keep-slow-leader`,

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/workload"
 	disk "github.com/paxbench/paxbench/internal/base/machine"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
@@ -77,8 +78,11 @@ func startBenchmark(b *testing.B, nodes int, configure func(*engine.Config)) (le
 		last = config
 		return engine.Open(config)
 	})
-	if d, err := disk.DiskOf(c.Dir); err == nil && d.Memory() {
-		b.Logf("enginetest: %s is in memory, so syncs cost nothing; set TMPDIR to a directory on a disk", c.Dir)
+	if d, err := disk.DiskOf(last.Dir); err == nil && last.Fsync.Mode != wal.Never && last.FS == nil {
+		if err := d.CheckDurable(); err != nil {
+			b.Fatalf("enginetest: %v, so the figures would be too good: set TMPDIR to a directory on a disk, or "+
+				"Config.Fsync to wal.Never", err)
+		}
 	}
 	for id := range wire.GroupID(max(last.Groups, 1)) {
 		testcluster.Eventually(b, "a quorum confirms a leader with the state machine's version", func() bool {

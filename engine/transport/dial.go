@@ -124,6 +124,9 @@ type controls struct{ t *TCP }
 
 type hiddenControls = hidden.Field[controls]
 
+// HasTLS reports whether Config.TLS is set.
+func (c controls) HasTLS() bool { return c.t.c.TLS != nil }
+
 // DialState returns the outcome of the latest attempt to connect to a peer.
 func (c controls) DialState(id wire.NodeID) dial.State {
 	if l := c.t.link(id); l != nil {

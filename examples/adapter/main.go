@@ -43,6 +43,7 @@ func (example) Command(c system.Cluster, n system.Node) (system.Command, error) 
 	}
 	args := []string{n.Files[0], "serve", "--node", fmt.Sprint(n.Index + 1), "--cluster-id", fmt.Sprint(clusterID),
 		"--peers", strings.Join(peers, ","), "--data-dir", n.DataDir, "--fsync", c.Options["fsync"]}
+	args = append(args, "--insecure") // with --hosts the nodes listen on the network; they hold only generated data
 	if !n.Restart {
 		args = append(args, "--bootstrap")
 	}

@@ -27,6 +27,7 @@ var config = engine.Config{
 
 func main() {
 	id, host := flag.Int("id", 1, "node ID: 1, 2 or 3"), flag.String("host", "127.0.0.1", "address of all nodes")
+	flag.BoolVar(&config.Insecure, "insecure", false, "allow a -host other than loopback; a real service sets config.TLS")
 	flag.Parse()
 	config.Node, config.Dir = wire.NodeID(*id), fmt.Sprint("counters-", *id)
 	for peer := wire.NodeID(1); peer <= 3; peer++ {

@@ -33,8 +33,9 @@ func main() {
 	dir := flag.String("dir", "", "data directory, not shared with other processes (default keys-ID)")
 	peers := flag.String("peers", "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003", "peer addresses of all nodes, in node ID order")
 	web := flag.String("http", "127.0.0.1:8001,127.0.0.1:8002,127.0.0.1:8003", "HTTP addresses of all nodes, in node ID order")
+	insecure := flag.Bool("insecure", false, "allow -peers other than loopback; a real service sets engine.Config.TLS")
 	flag.Parse()
-	s := &service{id: wire.NodeID(*id), http: addresses(*web)}
+	s := &service{id: wire.NodeID(*id), http: addresses(*web), insecure: *insecure}
 	if *dir == "" {
 		*dir = fmt.Sprintf("keys-%d", *id)
 	}
@@ -60,6 +61,8 @@ type service struct {
 	id   wire.NodeID
 	http map[wire.NodeID]string // HTTP address of each node
 	keys *engine.Group
+
+	insecure bool // see engine.Config
 }
 
 // run serves until it receives a signal. It then shuts down gracefully: first the HTTP server, then the node.
@@ -67,7 +70,7 @@ func (s *service) run(dir string, peers map[wire.NodeID]string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	node, err := engine.Open(engine.Config{
-		Node: s.id, Cluster: 2026, Members: peers, Dir: dir,
+		Node: s.id, Cluster: 2026, Members: peers, Dir: dir, Insecure: s.insecure,
 		Unattended:      true, // the data directory determines whether this is the first start
 		NewStateMachine: newStore,
 	})

@@ -51,6 +51,19 @@ func (d Disk) Forgets(syncs Times) string {
 	return ""
 }
 
+// NotDurableError reports a directory in which fsync does nothing.
+type NotDurableError struct{ Disk Disk }
+
+func (e *NotDurableError) Error() string { return e.Disk.Path + ": " + e.Disk.Forgets(Times{}) }
+
+// CheckDurable returns a *NotDurableError if the type or the mount options of d prove that fsync does nothing.
+func (d Disk) CheckDurable() error {
+	if d.Forgets(Times{}) != "" {
+		return &NotDurableError{d}
+	}
+	return nil
+}
+
 // DiskOf returns the file system that holds dir or, if dir does not exist yet, its nearest existing parent.
 func DiskOf(dir string) (Disk, error) {
 	path, err := filepath.Abs(dir)

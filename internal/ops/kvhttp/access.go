@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/base/dns"
 )
 
 func forbidden(format string, args ...any) error {
@@ -27,6 +30,23 @@ func authorize(r *http.Request, need certs.Role) error {
 		return forbidden("the certificate %v does not allow this: use one with the role %v", who, need)
 	}
 	return nil
+}
+
+// checkHost rejects a request without TLS for a name that the operator has not given. The owner of a web page can point
+// the page's name at this node (DNS rebinding), and the browser then lets the page read the answers. The local address
+// makes no difference: a container's port may be published on loopback, and a browser also reaches private networks.
+func (h *Handler) checkHost(r *http.Request) error {
+	host := (&url.URL{Host: r.Host}).Hostname()
+	_, err := netip.ParseAddr(host)
+	isName := host != "" && err != nil
+	same := func(name string) bool {
+		return strings.EqualFold(strings.TrimSuffix(name, "."), strings.TrimSuffix(host, "."))
+	}
+	if r.TLS != nil || !isName || dns.IsLoopback(net.JoinHostPort(host, "0")) || slices.ContainsFunc(h.hosts, same) {
+		return nil
+	}
+	return forbidden("the host name %.100q is refused, because it may belong to a web page: use an IP address or "+
+		"localhost, or start the node with this name in --kv-http-hosts", host)
 }
 
 // refuseWebPages rejects a request that a browser sends for a foreign page. Browsers mark every write with the header

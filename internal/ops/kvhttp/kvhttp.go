@@ -70,6 +70,7 @@ type request struct {
 type Handler struct {
 	node        *engine.Node
 	groups      int
+	hosts       []string         // see New
 	kv, replica *kvclient.Client // replica may be stale; see read
 
 	*memory
@@ -84,11 +85,11 @@ type Handler struct {
 	endWatches context.CancelFunc
 }
 
-// New returns the API's handler.
-func New(node *engine.Node) *Handler {
+// New returns the API's handler. Without TLS, a request must name an IP address, localhost or one of hosts.
+func New(node *engine.Node, hosts ...string) *Handler {
 	part := hidden.In(node).HTTP
 	h := &Handler{node: node, kv: kvclient.Local(node), replica: kvclient.LocalStale(node), metrics: newMetrics(),
-		memory: newMemory(part), readingMax: part.Share() / 3}
+		hosts: hosts, memory: newMemory(part), readingMax: part.Share() / 3}
 	*hidden.In(h.kv) = &h.pages
 	h.reading = semaphore.NewWeighted(h.readingMax)
 	for node.Group(wire.GroupID(h.groups+1)) != nil {
@@ -108,6 +109,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, raw *http.Request) {
 		_ = conn.SetReadDeadline(began.Add(pauseMax))
 	}
 	err := r.parse(w)
+	if err == nil {
+		err = h.checkHost(raw)
+	}
 	if err == nil {
 		err = h.serve(w, r)
 	}

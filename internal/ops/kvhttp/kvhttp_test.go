@@ -62,7 +62,7 @@ func withNodes(t *testing.T, nodes int, test func(*testing.T, *api)) {
 				Transport: n.Transport, Groups: 2, Logger: testcluster.Logger(t), SegmentBytes: 4 << 20,
 				NewStateMachine: func(wire.GroupID) engine.StateMachine { return kv.New() }})
 		})
-		a := &api{Handler: New(c.Nodes[wire.NodeID(nodes)]), t: t, cluster: c, conns: make(chan net.Conn)}
+		a := &api{Handler: New(c.Nodes[wire.NodeID(nodes)], "kv.test", "example.com"), t: t, cluster: c, conns: make(chan net.Conn)}
 		a.close = sync.OnceFunc(func() { close(a.conns) })
 		server := &http.Server{Handler: a.Handler}
 		go server.Serve(a)
@@ -165,6 +165,29 @@ func TestRequests(t *testing.T) {
 		a.expect("HEAD /v1/watch", "", "200")
 		if n := testutil.ToFloat64(a.refusals.WithLabelValues("forbidden")); n != 3 {
 			t.Errorf("the metric counts %v forbidden requests", n)
+		}
+	})
+}
+
+// A web page whose name resolves to the node must get nothing, whichever headers it adds.
+func TestHostNames(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *api) {
+		for host, want := range map[string]int{
+			"127.0.0.1:8001": 200, "192.0.2.1": 200, "[::1]:8001": 200, "LocalHost:8001": 200, "app.localhost": 200,
+			"KV.test.:80": 200, "page.example:8001": 403, "localhost.page.example": 403, "127.0.0.1.page.example": 403,
+			"page.kv.test": 403, "page": 403,
+		} {
+			for _, target := range []string{"GET /v1/scan", "HEAD /v1/watch"} {
+				method, path, _ := strings.Cut(target, " ")
+				r := httptest.NewRequest(method, path, nil)
+				r.Host = host
+				r.Header.Set("X-Forwarded-Host", "localhost")
+				w := httptest.NewRecorder()
+				a.ServeHTTP(w, r)
+				if w.Code != want {
+					t.Errorf("%s at %s: %d %s, want %d", target, host, w.Code, w.Body, want)
+				}
+			}
 		}
 	})
 }

@@ -62,6 +62,7 @@ type NodeConfig struct {
 	Prefer         wire.NodeID     // see engine.Config
 	TLS            string          // path prefix of the node's certificate files (see certs.Beside), or "" for no TLS
 	PlainToo       bool            // see engine.Config
+	Insecure       bool            // see engine.Config
 	Disk           *faultdisk.Disk // optional fault layer between the node and its files
 	Settings       Settings
 
@@ -170,6 +171,9 @@ func (c NodeConfig) Args() []string {
 	if c.PlainToo {
 		args = append(args, "--plain-too")
 	}
+	if c.Insecure {
+		args = append(args, "--insecure")
+	}
 	add := func(name, value string, zero bool) {
 		if !zero {
 			args = append(args, "--"+name, value)
@@ -239,7 +243,7 @@ func Open(c NodeConfig, logger *slog.Logger, configure func(*engine.Config)) (*e
 		Groups:        c.Settings.Groups, GroupsFixed: true,
 		SegmentBytes: c.Settings.SegmentBytes, Lease: c.Settings.Lease, Logger: logger, Version: version(),
 		ElectionTicks: int(c.Settings.ElectionTimeout / tick), MemoryBudget: c.Settings.MemoryBudget,
-		KeepSlowLeader: c.Settings.KeepSlowLeader, ShortageWarnOnly: c.WarnOnly,
+		KeepSlowLeader: c.Settings.KeepSlowLeader, ShortageWarnOnly: c.WarnOnly, Insecure: c.Insecure,
 	}
 	if config.BatchInterval, err = batchInterval(c.Settings.BatchInterval); err != nil {
 		return nil, fmt.Errorf("batch interval %q: %w", c.Settings.BatchInterval, err)

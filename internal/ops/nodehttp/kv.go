@@ -13,11 +13,11 @@ import (
 	"github.com/paxbench/paxbench/internal/ops/kvhttp"
 )
 
-// ServeKV serves the key-value store's HTTP API on addr. own is nil without TLS, and m is nil without a monitor. stop
-// lets the requests in progress finish, so it must be called before the node is closed.
-func ServeKV(addr string, node *engine.Node, own *tls.Config, m *Monitor, logger *slog.Logger) (stop func(), at string,
-	err error) {
-	api := kvhttp.New(node)
+// ServeKV serves the key-value store's HTTP API on addr. For hosts, see kvhttp.New. own is nil without TLS, and m is nil
+// without a monitor. stop lets the requests in progress finish, so it must be called before the node is closed.
+func ServeKV(addr string, hosts []string, node *engine.Node, own *tls.Config, m *Monitor,
+	logger *slog.Logger) (stop func(), at string, err error) {
+	api := kvhttp.New(node, hosts...)
 	server := &http.Server{Handler: api, ReadHeaderTimeout: monitorTimeout, IdleTimeout: time.Minute,
 		MaxHeaderBytes: 64 << 10, ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug)}
 	if own != nil {

@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/paxbench/paxbench/internal/base/machine"
 )
 
 // Main stores the path of the binary in *program, runs the tests and exits. Call it from TestMain.
@@ -15,6 +17,7 @@ import (
 // packages. Without the variable it builds the binary, never with the race detector. Run such tests with
 // -count=1: Go's test cache records only the files that are used during m.Run, so it misses the binary's sources.
 func Main(m *testing.M, program *string) {
+	UseDisk()
 	if *program = os.Getenv("TEST_BINARY"); *program != "" {
 		os.Exit(m.Run())
 	}
@@ -33,4 +36,12 @@ func Main(m *testing.M, program *string) {
 	}
 	os.RemoveAll(dir)
 	os.Exit(code)
+}
+
+// UseDisk moves the temporary directory to /var/tmp if it is in memory, where a node's own process and a benchmark refuse
+// to run. Call it before the tests start.
+func UseDisk() {
+	if disk, _ := machine.DiskOf(os.TempDir()); disk.CheckDurable() != nil {
+		os.Setenv("TMPDIR", "/var/tmp")
+	}
 }

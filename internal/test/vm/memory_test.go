@@ -123,8 +123,9 @@ func startService(t *testing.T, paxbench string) service {
 	s.run(`[ $(stat -f -c %T /sys/fs/cgroup) = cgroup2fs ]
 		install -m 644 /usr/local/bin/paxbench.service /etc/systemd/system
 		mkdir /etc/paxbench
+		getent group paxbench-tls || echo paxbench-tls:x:777: >>/etc/group
 		printf 'PAXBENCH_%s\n' NODE=1 CLUSTER_ID=7 PEERS=1=127.0.0.1:7001 START=alone KV_HTTP=127.0.0.1:8001 \
-			>/etc/paxbench/node.env
+			TLS= LISTEN=127.0.0.1:7001 >/etc/paxbench/node.env
 		systemctl set-property paxbench MemoryMax=` + memoryLimit + `
 		systemctl start paxbench`)
 	if err := s.put(Write{"started", 1}); err != nil {

@@ -80,7 +80,7 @@ obtained in time.`,
 	}
 	add("put KEY [VALUE]", "Set the value of a key",
 		"put sets the value of a key, and prints its new version. Without VALUE, it reads the value from standard "+
-			"input.",
+			"input, which must not be empty.",
 		"put colour green", 1, 2, (*kvCommand).put)
 	add("get KEY", "Print the value of a key",
 		"get prints the value of a key. Unless the output is a terminal, it writes the exact bytes and no newline.",
@@ -188,6 +188,10 @@ func (c *kvCommand) run(cmd *cobra.Command, op func(*kvCommand, context.Context)
 		value, err := io.ReadAll(io.LimitReader(c.In, wire.CommandBytesMax+1))
 		if err != nil {
 			return fmt.Errorf("standard input: %w", err)
+		}
+		if len(value) == 0 && name == "put" { // the command before the pipe has probably failed
+			return cli.Usagef(`nothing was written: kv put got no VALUE, and standard input is empty; to store an empty ` +
+				`value, give "" as VALUE`)
 		}
 		c.args = append(c.args, string(value))
 	}

@@ -8,7 +8,10 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/base/dns"
+	"github.com/paxbench/paxbench/internal/base/exposure"
+	"github.com/paxbench/paxbench/internal/base/machine"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/internal/ops/nodehttp"
 )
@@ -48,12 +51,54 @@ func hostOf(addr string) string {
 	return strings.ToLower(strings.TrimSuffix(host, "."))
 }
 
+// checkHTTPExposure refuses an HTTP server that other machines could use without TLS. It runs before the node is opened,
+// so that a refusal bootstraps nothing. --http is exempt: it changes nothing, and shows no key or value.
+func (c *serveConfig) checkHTTPExposure() error {
+	if c.Insecure {
+		return nil
+	}
+	if c.TLS == "" {
+		if err := checkLoopback(c.kvHTTP); err != nil {
+			return cli.Usagef("--kv-http: %v: %s", err, exposureRemedy)
+		}
+	}
+	if err := checkLoopback(c.pprof); err != nil {
+		return cli.Usagef("--pprof never uses TLS: %v: use 127.0.0.1, or --insecure if you trust the whole network", err)
+	}
+	return nil
+}
+
+const exposureRemedy = "give --tls ('paxbench cert' creates the files), or --insecure if you trust the whole network"
+
+// checkLoopback returns an error unless addr is empty or resolves to a loopback address.
+func checkLoopback(addr string) error {
+	if addr == "" {
+		return nil
+	}
+	at, err := net.ResolveTCPAddr("tcp", addr)
+	if err != nil {
+		return err
+	}
+	return exposure.Check(at)
+}
+
+// ownHosts returns the host names that the operator has given in the node's addresses.
+func (c *serveConfig) ownHosts() []string {
+	return []string{hostOf(c.kvHTTP), hostOf(c.Listen), hostOf(c.Peers[c.Node]), hostOf(c.PeerAddrs[c.Node])}
+}
+
 // explainOpen adds a remedy to an error from opening the node's listen address or data directory.
 func (c *serveConfig) explainOpen(err error) error {
 	var name *net.DNSError
 	fix := ": correct --listen"
 	if c.listenByPeers {
 		fix = ": set the listen address separately from --peers: " + c.wildcardListenFlag()
+	}
+	if exposed, ok := errors.AsType[*exposure.Error](err); ok {
+		return cli.Usagef("listening on %s: %v: %s", c.Listen, exposed, exposureRemedy)
+	}
+	if volatile, ok := errors.AsType[*machine.NotDurableError](err); ok {
+		return cli.Usagef("--data-dir %v: choose a directory on a disk, or --fsync never if the data may be lost", volatile)
 	}
 	switch {
 	case errors.As(err, &name):

@@ -13,16 +13,16 @@ import (
 // syncProbeTime is how long fsync calls are timed at startup. It is long enough to detect a disk that ignores fsync.
 const syncProbeTime = 10 * time.Millisecond
 
-// warnOfMachine logs warnings about risks that the operator may have overlooked: connections without TLS, a disk that
-// does not make writes durable, and a CPU quota that throttles the node.
+// warnOfMachine logs warnings about risks that the operator may have overlooked: a --plain-too that was left on, a
+// disk that seems not to make writes durable, and a CPU quota that throttles the node.
 func warnOfMachine(c *serveConfig, logger *slog.Logger) {
-	if c.TLS == "" || c.PlainToo {
+	if c.PlainToo {
 		logger.Warn("connections without TLS are accepted: anyone who can reach this node's port can read, write and "+
 			"change the members", "node", c.Node)
 	}
 	if policy, err := wal.ParsePolicy(c.Settings.Fsync); err == nil && policy.Mode != wal.Never {
 		disk, _ := machine.DiskOf(c.Dir)
-		// if this fails, Forgets judges by the type of disk alone
+		// The time is only an estimate. The engine has refused a disk whose type or mount options are proof.
 		syncs, _ := machine.SyncCalls(context.Background(), c.Dir, syncProbeTime)
 		if why := disk.Forgets(syncs); why != "" {
 			logger.Warn("acknowledged writes do not survive a power loss: "+why, "node", c.Node, "data-dir", c.Dir)

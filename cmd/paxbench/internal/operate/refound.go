@@ -55,7 +55,8 @@ directory. If it is interrupted, run it again.`,
 		Example: `  paxbench refound --copy --from backup/node1 --to staging/1
   paxbench refound --from data/2 --to data/new \
     --peers 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001
-  paxbench serve --node 2 --cluster-id 7 --peers 2=10.0.0.2:7001 --data-dir data/new`,
+  paxbench serve --node 2 --cluster-id 7 --peers 2=10.0.0.2:7001 --data-dir data/new \
+    --tls certs/node-2`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.refound(cmd.Context(), c) },
 	}
@@ -141,8 +142,8 @@ func (a *app) printServe(p *engine.Refounding, dir, peers, more string) {
 	}
 	fmt.Fprintf(a.Stdout(), "  paxbench serve --node %d --cluster-id %d --peers %s --data-dir %s%s\n",
 		p.Node, p.Cluster, peers, cli.Quoted([]string{dir}), more)
-	fmt.Fprintf(a.Stdout(), "TLS is not stored in the data directory: add --tls with a certificate for node %d, or "+
-		"anyone can connect.\n", p.Node)
+	fmt.Fprintf(a.Stdout(), "On an address other than loopback, the node needs --tls with a certificate for node %d, or "+
+		"--insecure.\n", p.Node)
 }
 
 // print lists what the new cluster will contain and what may be missing from it.

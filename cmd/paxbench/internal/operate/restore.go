@@ -8,6 +8,7 @@ import (
 
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/base/dns"
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/ops/inherit"
@@ -147,6 +148,9 @@ func (c *restoreConfig) printNextSteps(a *app, p *engine.Refounding) {
 		return
 	}
 	more := ""
+	if !dns.IsLoopback(c.Members[c.Node]) {
+		more += fmt.Sprintf(" --tls certs/node-%d", c.Node)
+	}
 	if p.Quorums.Accept != 0 {
 		more += " --quorum " + p.Quorums.String()
 	}

@@ -42,6 +42,7 @@ type serveConfig struct {
 	logFormat  string
 	http       string
 	kvHTTP     string
+	kvHosts    []string
 	kvQuota    int64
 	kvCompact  bool
 	pprof      string
@@ -101,7 +102,7 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 		Example: `  paxbench serve --node 1 --cluster-id 7 --data-dir data/1 --bootstrap \
     --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
   paxbench serve --node 1 --cluster-id 7 --data-dir /var/lib/paxbench --start auto \
-    --peers 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001
+    --tls certs/node-1 --peers 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001
   paxbench serve --node 4 --cluster-id 7 --data-dir data/4 --listen 127.0.0.1:7004 \
     --join-via 127.0.0.1:7001`,
 		Args: cli.NoArgs,
@@ -121,7 +122,7 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 			Usage: "address to listen on, as in 0.0.0.0:7001; defaults to this node's address in --peers"},
 		{Name: "kv-http", Value: &c.kvHTTP,
 			Usage: "address for the key-value store's HTTP API; as in 127.0.0.1:8001. With --tls it uses HTTPS and " +
-				"requires client certificates, and without it anyone who can reach the address can read and write"},
+				"requires client certificates"},
 		{Name: "peer-addrs", Value: setting.Parsed(&c.PeerAddrs, admin.ParsePeers), Kind: "peers", List: true,
 			Usage: "addresses at which this node reaches other nodes, if they differ from those that clients use; " +
 				"same format as --peers, and overrides 'members move'"},
@@ -162,6 +163,12 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 		{Name: "tls", Value: &c.TLS, Kind: setting.File,
 			Usage: "require TLS, using this certificate; reads `PREFIX`.crt, PREFIX.key, and ca.crt from the same " +
 				"directory ('paxbench cert' creates them). Only the cluster's own certificates are accepted"},
+		{Name: "insecure", Value: &c.Insecure,
+			Usage: "allow --listen, --kv-http and --pprof without TLS on addresses other than loopback; anyone who " +
+				"reaches the node can then read, write and change the members"},
+		{Name: "kv-http-hosts", Value: setting.Parsed(&c.kvHosts, parseHosts), Kind: "names", List: true,
+			Usage: "without --tls, further host names, without wildcards, by which clients may call --kv-http; IP addresses, localhost " +
+				"and the names in this node's other flags are always accepted"},
 		{Name: "plain-too", Value: &c.PlainToo,
 			Usage: "with --tls, also accept unencrypted connections; for migrating a running cluster to TLS"},
 		{Name: "max-clients", Value: &c.ClientsMax,
@@ -180,7 +187,7 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 			Usage: "format of the log on standard error"},
 		{Name: "ready", Value: &c.ready, Choices: []string{"text", "json"},
 			Usage: "format of the line printed once the node is listening"},
-		{Name: "pprof", Value: &c.pprof, Usage: "address for pprof profiles over HTTP; keep it on loopback"},
+		{Name: "pprof", Value: &c.pprof, Usage: "address for pprof profiles over HTTP; as in 127.0.0.1:6060"},
 	}), setting.In("Key-value store", setting.Table{
 		{Name: "kv-quota", Value: &c.kvQuota, Kind: setting.Size,
 			Usage: "refuse writes that would take the key-value store beyond this size; 0 for no limit. The leader's " +
@@ -260,7 +267,7 @@ func (c *serveConfig) check() error {
 			return cli.Usagef("%s: %v", f.flag, err)
 		}
 	}
-	return nil
+	return c.checkHTTPExposure()
 }
 
 // checkSettings checks the flags that depend on the engine's settings.
@@ -309,6 +316,7 @@ func serve(a *app, c *serveConfig) error {
 	if err := c.check(); err != nil {
 		return err
 	}
+	c.kvHosts = append(c.kvHosts, c.ownHosts()...)
 	// never block on standard error, which may be a full pipe
 	logger := engine.PatientLogger(newLogger(a.Err, c.logFormat))
 	slog.SetDefault(logger)
@@ -398,7 +406,7 @@ func (p *serveProcess) run(c *serveConfig) error {
 	if c.kvHTTP != "" {
 		own, err := cli.LoadTLS(c.TLS)
 		if err == nil {
-			stopKV, ready.KVHTTP, err = nodehttp.ServeKV(c.kvHTTP, node, own, m, logger)
+			stopKV, ready.KVHTTP, err = nodehttp.ServeKV(c.kvHTTP, c.kvHosts, node, own, m, logger)
 		}
 		if err != nil {
 			return errors.Join(err, node.Close())
