@@ -19,6 +19,7 @@ func (c *Config) useBuild(sm StateMachine, b upkeep.Build) error {
 	}
 	b.Version = c.StateMachineVersion
 	b.VersionMin = c.StateMachineVersionMin
+	b.Dir = c.Dir
 	return t.UseBuild(b)
 }
 

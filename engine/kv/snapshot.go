@@ -209,7 +209,7 @@ func (m *KV) Restore(src io.Reader) error {
 	for i, p := range all {
 		r := next.records.record(p.at)
 		if next.lookup(r.key()) != nil || i > 0 && p.row == all[i-1].row {
-			return fmt.Errorf("%w: key %q or its row twice in a snapshot", ErrMalformed, r.key())
+			return fmt.Errorf("%w: a key or its row twice in a snapshot", ErrMalformed)
 		}
 		next.link(p.row, p.at, r)
 	}
@@ -288,7 +288,7 @@ func (it *item) read(in *bufio.Reader, h *head) (err error) {
 	}
 	if flags != uint64(it.flags()) || !it.present && len(it.value) != 0 || it.version == 0 || it.slot > h.slot ||
 		it.row >= h.nextRow {
-		return fmt.Errorf("%w: key %q", ErrMalformed, it.key)
+		return fmt.Errorf("%w: the key in row %d", ErrMalformed, it.row)
 	}
 	return nil
 }

@@ -137,7 +137,7 @@ func (f *Func[A, R]) Append(dst []byte, arg A) ([]byte, error) {
 }
 
 // DecodeRequest returns the argument in a request of this function, such as a command from Group.Subscribe or from the
-// message of a panic. It returns ErrUndefined for another function's request, and ErrArgument if the argument does not fit.
+// file that a panic names. It returns ErrUndefined for another function's request, and ErrArgument if the argument does not fit.
 func (f *Func[A, R]) DecodeRequest(req []byte) (A, error) {
 	var none, arg A
 	name, encoded := splitRequest(req)

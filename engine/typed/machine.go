@@ -113,7 +113,7 @@ func (m *machine[S]) Apply(slot wire.Slot, b wire.Batch, out *engine.Replies) {
 			return
 		}
 		if cause := recover(); cause != nil {
-			panic(explainPanic(slot, running, cause))
+			panic(explainPanic(m.build.Dir, slot, running, cause))
 		}
 	}()
 	m.checksum = 0

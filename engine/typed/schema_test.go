@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -302,15 +303,19 @@ func TestPanic(t *testing.T) {
 	m, _ := start(app)
 	expectError(t, m.TryEmptyArguments(), `after "submit" with a zero argument, the command "label"`)
 	m.state = []job{{}}
-	cmd, _ := label.Append(nil, "é\xff")
+	m.build.Dir = t.TempDir()
+	cmd, _ := label.Append(nil, "secret\xff")
 	body := wire.AppendCommand(nil, cmd)
 	defer func() {
 		message := fmt.Sprint(recover())
 		expectError(t, errors.New(message), `"label" panicked in slot 7`, "nil map")
-		_, quoted, _ := strings.Cut(message, "these bytes: ")
-		var logged string
-		check(t, errOf(fmt.Sscanf(quoted, "%q", &logged)))
-		if arg, err := label.DecodeRequest([]byte(logged)); arg != "é\xff" {
+		_, file, _ := strings.Cut(message, "delete: ")
+		info, err := os.Stat(file)
+		if err != nil || info.Mode() != 0o600 || filepath.Dir(file) != m.build.Dir || strings.Contains(message, "secret") {
+			t.Errorf("%v, %v: %s", info, err, message)
+		}
+		saved, _ := os.ReadFile(file)
+		if arg, err := label.DecodeRequest(saved); arg != "secret\xff" {
 			t.Errorf("the argument is %q: %v", arg, err)
 		}
 	}()

@@ -71,6 +71,7 @@ type Build struct {
 	// Stored returns the levels below which the node cannot be rolled back. It is nil outside a node, and so is Log.
 	Stored func() level.Levels
 	Log    *slog.Logger
+	Dir    string // the data directory; it is empty outside a node
 }
 
 // StateHash describes the state of a Typed.
