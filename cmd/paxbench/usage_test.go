@@ -160,6 +160,7 @@ func TestUsageErrors(t *testing.T) {
 		{"status --targets 1=127.0.0.1:1", "leave out the node's ID, as in 127.0.0.1:1"},
 		{"load --targets 127.0.0.1:1,127.0.0.1:1 --cluster-id 7", "is listed twice"},
 		{"load --targets 127.0.0.1:1 --cluster-id zero", "whole number"},
+		{"load --system etcd --targets 127.0.0.1:1 --system-option password=made-up", "give it as password-file=FILE"},
 		{"serve", "serve needs --node"},
 		{"serve --node 1", "serve needs --cluster-id"},
 		{"serve --node 1 --cluster-id 7", "serve needs --peers"},

@@ -26,7 +26,7 @@ func Options(more ...system.Option) []system.Option {
 		{Name: "tls-key", Running: true, File: true, Help: "file with the client certificate's key"},
 		{Name: "tls-server-name", Running: true, Help: "name in the servers' certificates, if it is not their address"},
 		{Name: "user", Running: true, Help: "user to log in as"},
-		{Name: "password", Running: true, Help: "the user's password; prefer password-file=FILE"},
+		{Name: "password", Running: true, Help: "the user's password; on the command line, give password-file=FILE"},
 	}, more...)
 }
 

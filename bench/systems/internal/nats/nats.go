@@ -51,7 +51,7 @@ func (System) Info() system.Info {
 			Help: "always, default for the server's own sync_interval of two minutes, or never"},
 		system.Routing,
 	}, login.Options(
-		system.Option{Name: "token", Running: true, Help: "the server's token; prefer token-file=FILE"},
+		system.Option{Name: "token", Running: true, Help: "the server's token; on the command line, give token-file=FILE"},
 		system.Option{Name: "creds", Running: true, File: true, Help: "credentials file with a user's JWT and seed"},
 		system.Option{Name: "tls-first", Default: "false", Running: true, Check: system.OneOf("false", "true"),
 			Help: "true for a server with handshake_first"})...)}
