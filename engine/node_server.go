@@ -108,6 +108,30 @@ func (h serverHost) Group(id wire.GroupID) server.Group {
 	return nil
 }
 
+func (h serverHost) Removed(id wire.GroupID, node wire.NodeID) bool {
+	if g := h.n.Group(id); g != nil {
+		m := g.newestMembers()
+		if m.Used(node) {
+			return m.Removes(node)
+		}
+	}
+	// A node whose join was cancelled may have been added only to group 1.
+	return h.n.groups[0].newestMembers().Removes(node)
+}
+
+// newestMembers returns the newest configuration. The applier has a peer's snapshot before the loop knows of it.
+func (g *Group) newestMembers() *wire.Membership {
+	newest := g.loop.Members().Newest()
+	restored := g.applier.Installed(newest.Slot)
+	if restored == nil {
+		return newest
+	}
+	if m := &restored.Members[len(restored.Members)-1]; m.Slot > newest.Slot {
+		return m
+	}
+	return newest
+}
+
 func (h serverHost) Welcome(id wire.GroupID) []byte {
 	n := h.n
 	w := encodedWelcome{

@@ -71,7 +71,7 @@ func parseWelcome(frame []byte) (*Welcome, error) {
 func parseWelcomeText(status wire.Status, text []byte) (Welcome, error) {
 	var w Welcome
 	if status != wire.StatusOK {
-		return w, fmt.Errorf("client: the node refused Hello: %w", statusError(status))
+		return w, fmt.Errorf("client: the node refused Hello: %w: %.200s", statusError(status), text)
 	}
 	if err := json.Unmarshal(text, &w); err != nil {
 		return w, fmt.Errorf("client: welcome: %w", err)

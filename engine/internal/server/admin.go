@@ -25,6 +25,10 @@ func (p *Port) control(g Group, group wire.GroupID, f *wire.Buffer) {
 	defer f.Release()
 	id := m.Request
 	raw := func(kind wire.Kind, s wire.Status, text []byte) {
+		if p.removed(group) {
+			s = wire.StatusForbidden
+			text = p.removalText()
+		}
 		b := wire.Get(wire.HeaderSize + 16 + len(text))
 		wire.AppendControl(b, p.s.c.Cluster, group, p.s.c.Node,
 			&wire.Control{Kind: kind, Request: id, Status: s, Text: text})
@@ -47,6 +51,10 @@ func (p *Port) control(g Group, group wire.GroupID, f *wire.Buffer) {
 			p.forwarded[group] = true
 		}
 		raw(wire.KindWelcome, wire.StatusOK, p.s.host.Welcome(group))
+		return
+	}
+	if p.removed(group) {
+		raw(wire.KindAdminReply, wire.StatusForbidden, p.removalText())
 		return
 	}
 	if g == nil {

@@ -30,13 +30,12 @@ func (s *Server) reach(m wire.Member, answer func(wire.Status, any)) {
 
 // allowedToNode reports whether the client has presented a node's certificate, and op only checks a link or adds that node.
 func (p *Port) allowedToNode(op string) bool {
-	conn, ok := p.conn.(interface{ Node() wire.NodeID })
-	if !ok || conn.Node() == 0 {
+	if p.node == 0 {
 		return false
 	}
 	if name, j := health.ParseJoiner(op); name != "" {
-		return name == health.ReachOp || j.Node == conn.Node()
+		return name == health.ReachOp || j.Node == p.node
 	}
 	ch, err := reconfig.Parse(strings.TrimPrefix(op, "members "))
-	return err == nil && ch.Add.Node == conn.Node()
+	return err == nil && ch.Add.Node == p.node
 }

@@ -28,6 +28,7 @@ type Port struct {
 
 	s    *Server
 	conn Conn
+	node wire.NodeID                  // the node that the client's certificate names, or 0
 	peer bool                         // the client is another node
 	feed atomic.Pointer[request.Feed] // the pending subscription request, if any; see deliver
 
@@ -114,6 +115,9 @@ var callPool = sync.Pool{New: func() any { return new(call) }}
 
 // Complete implements Completion. It copies the results into the reply frame, which is the only time they are copied.
 func (c *call) Complete(r *api.Result) {
+	if c.port.removed(c.group) && len(r.Results) > 0 { // it was executed, but its results may show later writes
+		r = &api.Result{Reply: wire.Reply{Status: wire.StatusUnknown}}
+	}
 	r.Request = c.id
 	f := wire.Get(wire.ReplySize + len(r.Results))
 	wire.AppendReply(f, c.port.s.c.Cluster, c.group, c.port.s.c.Node, &r.Reply)
@@ -138,7 +142,7 @@ func (p *Port) propose(g Group, group wire.GroupID, f *wire.Buffer) {
 	c := callPool.Get().(*call)
 	c.port, c.group, c.id = p, group, id
 	status := wire.StatusInvalid
-	if p.conn.Role() < certs.Write {
+	if p.conn.Role() < certs.Write || p.removed(group) {
 		status = wire.StatusForbidden
 	} else if g != nil && p.mayPropose(blk) {
 		if p.forwarded[group] {
@@ -168,7 +172,12 @@ var clientQueryPool = sync.Pool{New: func() any { return new(clientQuery) }}
 
 // Answered implements request.Answerer.
 func (q *clientQuery) Answered(a *wire.Answer, _ string) {
-	if !q.port.conn.HasRoom(len(a.Body)) { // a query has no effect, so the client can ask again
+	if q.port.removed(q.group) {
+		*a = wire.Answer{Status: wire.StatusForbidden}
+		if q.Count == 0 { // the refusal of a block of queries has no text
+			a.Body = q.port.removalText()
+		}
+	} else if !q.port.conn.HasRoom(len(a.Body)) { // a query has no effect, so the client can ask again
 		q.port.s.Busy.Inc()
 		*a = wire.Answer{Status: wire.StatusBusy}
 	}
@@ -218,7 +227,7 @@ func (p *Port) ask(g Group, group wire.GroupID, id uint64, mode wire.QueryMode, 
 	q := clientQueryPool.Get().(*clientQuery)
 	q.Query, q.port, q.group, q.id = of, p, group, id
 	q.To, q.Callers, q.Anywhere = q, q, p.forwarded[group]
-	if g == nil {
+	if g == nil || p.removed(group) { // Answered tells the two apart
 		q.Frame.Release()
 		q.Answered(&wire.Answer{Status: wire.StatusInvalid}, "")
 		return

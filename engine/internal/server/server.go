@@ -30,6 +30,10 @@ type Host interface {
 	// Group returns the group with the given ID, or nil if there is none.
 	Group(id wire.GroupID) Group
 
+	// Removed reports whether a group, which need not exist, has removed a node. It must be true by the time that the
+	// group's state includes a write from after the removal.
+	Removed(g wire.GroupID, id wire.NodeID) bool
+
 	// Welcome returns the JSON response to a Hello frame for a group, which need not exist.
 	Welcome(id wire.GroupID) []byte
 	// GroupsStatus returns a summary of all groups.
@@ -116,7 +120,13 @@ func New(c Config, h Host) *Server {
 }
 
 // Open returns the port for a new client connection.
-func (s *Server) Open(conn Conn) *Port { return &Port{s: s, conn: conn} }
+func (s *Server) Open(conn Conn) *Port {
+	p := &Port{s: s, conn: conn}
+	if c, ok := conn.(interface{ Node() wire.NodeID }); ok {
+		p.node = c.Node()
+	}
+	return p
+}
 
 // ServePeer handles a request that a peer has forwarded, and takes over the reference to it. It calls open for the
 // connection on which to reply, once for each peer.

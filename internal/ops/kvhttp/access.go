@@ -18,7 +18,7 @@ func forbidden(format string, args ...any) error {
 }
 
 // authorize checks the role in the client's certificate, if the connection uses TLS.
-func authorize(r *http.Request, need certs.Role) error {
+func (r *request) authorize(need certs.Role) error {
 	if r.TLS == nil {
 		return nil
 	}
@@ -26,10 +26,27 @@ func authorize(r *http.Request, need certs.Role) error {
 	if len(r.TLS.PeerCertificates) > 0 {
 		who, _ = certs.IdentityOf(r.TLS.PeerCertificates[0]) // after an error, who has no role
 	}
+	r.holder = who.Node
 	if who.Role < need {
 		return forbidden("the certificate %v does not allow this: use one with the role %v", who, need)
 	}
 	return nil
+}
+
+// checkMember refuses a certificate that also names a node, unless that node belongs to the cluster. It must be called
+// again before data is sent, because the node may have been removed meanwhile.
+func (h *Handler) checkMember(r *request) error {
+	if r.holder == 0 {
+		return nil
+	}
+	configs := h.node.Group(1).Members()
+	newest := configs[len(configs)-1]
+	_, votes := newest.Members[r.holder]
+	_, reads := newest.ReadReplicas[r.holder]
+	if votes || reads {
+		return nil
+	}
+	return forbidden("the certificate belongs to node %d, which was removed or has not joined: use a client's", r.holder)
 }
 
 // checkHost rejects a request without TLS for a name that the operator has not given. The owner of a web page can point

@@ -4,8 +4,10 @@ package kvhttp
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -62,6 +64,8 @@ type request struct {
 	query url.Values
 	body  []byte
 
+	holder wire.NodeID // the node that the client's certificate names, or 0
+
 	upload, work, answer share
 }
 
@@ -110,7 +114,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, raw *http.Request) {
 	}
 	err := r.parse(w)
 	if err == nil {
-		err = h.checkHost(raw)
+		err = cmp.Or(h.checkHost(raw), h.checkMember(r))
 	}
 	if err == nil {
 		err = h.serve(w, r)
@@ -166,7 +170,7 @@ func (r *request) parse(w http.ResponseWriter) (err error) {
 	if r.op.method == http.MethodGet {
 		need = certs.Read
 	}
-	if err := authorize(r.Request, need); err != nil {
+	if err := r.authorize(need); err != nil {
 		return err
 	}
 	if err := refuseWebPages(r.Request); err != nil {
@@ -220,6 +224,11 @@ func (h *Handler) serve(w http.ResponseWriter, r *request) error {
 		return invalid("DELETE takes no body: put its condition in the URL, as ?version=N")
 	}
 	p, err := h.execute(r)
+	if removed := h.checkMember(r); removed != nil && r.op.method == http.MethodGet {
+		return removed
+	} else if removed != nil {
+		return fmt.Errorf("%w: %v", engine.ErrUnknown, removed)
+	}
 	if err != nil {
 		return err
 	}

@@ -45,6 +45,10 @@ func (h *Handler) watch(w http.ResponseWriter, r *request) error {
 		if err != nil && h.watching.Err() != nil {
 			err = engine.ErrClosed
 		}
+		removed := h.checkMember(r)
+		if removed != nil {
+			err = removed
+		}
 		if !started && err != nil {
 			return err
 		} else if !started {
@@ -64,6 +68,9 @@ func (h *Handler) watch(w http.ResponseWriter, r *request) error {
 			line = []byte{' '} // a client that expects an entry on every line does not notice it
 		}
 		if idle = e.Position != ""; !started || h.writeLine(out, line) != nil || idle && out.flush() != nil {
+			break
+		}
+		if removed != nil {
 			break
 		}
 	}
