@@ -55,13 +55,8 @@ func (s *Start) ask(ctx context.Context, more ...string) (answer, error) {
 	}
 	survey, err := (&admin.Surveyor{Nodes: nodes}).Survey(ctx)
 	if err != nil {
-		if unreachable, ok := errors.AsType[*admin.UnreachableError](err); ok { // whose advice is about --targets
+		if errors.As(err, new(*admin.UnreachableError)) { // whose advice is about --targets
 			err = errNoMember
-			for _, cause := range unreachable.Errs {
-				if errors.Is(cause, client.ErrForbidden) { // this node was removed
-					err = cause
-				}
-			}
 		}
 		return answer{}, err
 	}
