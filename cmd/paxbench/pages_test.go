@@ -90,7 +90,7 @@ func TestPageCommands(t *testing.T) {
 				}
 			}
 		case "bench/lab.sh", "curl", "cd", "mv", "openssl", "systemctl", "docker", "kubectl", "for", "until", "done",
-			"printf", "sed", "export":
+			"printf", "sed", "export", "groupadd", "install":
 		default:
 			t.Errorf("%s: %q: what is %s?", c.page, c.line, args[0])
 		}
