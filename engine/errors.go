@@ -1,9 +1,6 @@
 package engine
 
-import (
-	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/engine/internal/replica"
-)
+import "github.com/paxbench/paxbench/engine/api"
 
 // Errors of commands and queries. Package [api] says what each one means.
 var (
@@ -41,7 +38,7 @@ var ErrStoreFailed = api.ErrStoreFailed
 // ErrStoreLocked says that a DiskStateMachine's store is in use, and not damaged; see [api.ErrStoreLocked].
 var ErrStoreLocked = api.ErrStoreLocked
 
-// ErrDiverged stops a node that disagrees with other members about a chosen value. The usual cause is a fault that the
-// engine cannot tolerate, such as a member that voted from an outdated copy of its data directory (see
-// docs/reference/faults.md).
-var ErrDiverged = replica.ErrDiverged
+// ErrDiverged says that the replicas of a group differ. It stops a node whose state is outvoted by a majority, or that
+// disagrees with its peers about a chosen value. Reads, writes and backups return it while no majority has the same state.
+// Its text gives the remedy.
+var ErrDiverged = api.ErrDiverged

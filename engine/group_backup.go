@@ -80,6 +80,9 @@ func (g *Group) reach(at wire.Slot, wait func() bool) error {
 
 // backupOf is like copyOf, but does without a file if the disk has no room for one.
 func (g *Group) backupOf(at wire.Slot, wait func() bool) (snapshotter.Source, error) {
+	if err := g.undisputed(wait); err != nil {
+		return nil, err
+	}
 	if _, ok := g.applier.Machine().(upkeep.Repeatable); !ok || !g.applier.OnDisk() {
 		return g.copyOf(at, wait)
 	}
@@ -99,6 +102,18 @@ func (g *Group) backupOf(at wire.Slot, wait func() bool) (snapshotter.Source, er
 		return nil, err
 	}
 	return s, nil
+}
+
+// undisputed returns an error if a peer has another state, and no majority confirms this replica's.
+func (g *Group) undisputed(wait func() bool) error {
+	for {
+		if d := g.applier.Hashes.Dispute(); !d.Waits() {
+			return d.Err()
+		}
+		if !wait() {
+			return ErrClosed
+		}
+	}
 }
 
 // startStream waits until s has a snapshot of the applied slots.

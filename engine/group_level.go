@@ -15,8 +15,8 @@ import (
 func (g *Group) StateMachineVersion() int { return g.applier.Version() }
 
 // ResetResultHash makes all replicas forget that their results have differed. Call it only if you know that their states
-// are equal, as after an upgrade that has reworded a result. It must be called on the leader, and returns ErrNotUpgraded or
-// the errors of [Group.Propose].
+// are equal, and only the wording of a result has differed. It works while the group refuses commands with ErrDiverged. It
+// must be called on the leader, and returns ErrNotUpgraded or the errors of [Group.Propose].
 func (g *Group) ResetResultHash(ctx context.Context) error {
 	return g.proposeAtLevel(ctx, 2, wire.Directive{Kind: wire.DirectiveResultsReset, Arg: 2})
 }

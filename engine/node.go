@@ -106,7 +106,7 @@ type Node struct {
 //   - from another node or cluster, or used with other settings: *wal.IdentityError
 //   - damaged: *wal.CorruptError or *MissingError
 //   - a second cluster in the place of an existing cluster's member: ErrSecondCluster
-//   - known to hold other values than the cluster has chosen: ErrDiverged
+//   - known to hold other values than the cluster has chosen, or another state than a majority: ErrDiverged
 //   - left incomplete by an interrupted [Refounding.Write]
 //
 // With a state machine from package typed, Open also executes the log, and fails if the build does not fit the data.
@@ -339,7 +339,7 @@ func (n *Node) Wait() error {
 // A leader first transfers its leadership, if a peer can take over. That takes a few round trips, and at most a second.
 //
 // Close takes a snapshot of a state machine from package typed, so that the next build need not execute this one's
-// commands. It takes none while the build's version is pending, or if the peers have shown the state to be wrong.
+// commands. It takes none while the build's version is pending, or while the state may be wrong.
 //
 // Close waits up to 5 seconds for running state machine methods and callbacks. If one of them is still running after
 // that, Close returns ErrAbandoned. It waits without a limit for the disk, which includes the last Commit and the Close

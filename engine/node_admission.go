@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"path/filepath"
 	"time"
 
@@ -101,6 +102,12 @@ func (h admissionHost) Fence(why string) {
 	}
 }
 
+// Outvoted writes the marker first, because the process may exit as soon as the node has stopped.
+func (h admissionHost) Outvoted(g wire.GroupID, why string) {
+	h.n.writeMarker(recovery.OutvotedFile, why)
+	h.n.fail(h.n.outvotedError(why, h.n.Group(g).loop.Situation()))
+}
+
 // askTimeout is how long a peer may stay silent when it is asked for its identity.
 const askTimeout = time.Second
 
@@ -120,7 +127,6 @@ func (a admissionGroup) Removed() bool         { return a.Status().Removed }
 func (a admissionGroup) LastSlot() wire.Slot   { return a.Status().Last }
 func (a admissionGroup) Applied() wire.Slot    { return a.g.applier.Applied() }
 func (a admissionGroup) Version() int          { return a.g.applier.Version() }
-func (a admissionGroup) Hasher() bool          { return a.g.applier.Hasher() }
 func (a admissionGroup) Barrier(fn func())     { _ = a.g.GoBarrier(onSuccess(fn)) }
 func (a admissionGroup) ReadBarrier(fn func()) { _ = a.g.requests.GoReadBarrier(onSuccess(fn)) }
 
@@ -138,11 +144,18 @@ func (a admissionGroup) Sample(urgent bool, fn func([]health.Sample)) {
 	a.g.applier.Hashes.ReadSamples(urgent, fn)
 }
 
-// onSuccess is a CommandDone that ignores failures.
+func (a admissionGroup) SetDispute(d *apply.Dispute) { a.g.applier.Hashes.SetDispute(d) }
+
+func (a admissionGroup) ExpectHash(want health.Sample, file string) {
+	a.g.applier.Replay.Expect(want, file)
+}
+
+// onSuccess is the CommandDone of a barrier, and ignores failures. A barrier that ends with ErrDiverged has passed, and only
+// the state must not be read.
 type onSuccess func()
 
 func (fn onSuccess) CommandDone(r *CommandResult) {
-	if r.Err == nil {
+	if r.Err == nil || errors.Is(r.Err, ErrDiverged) {
 		fn()
 	}
 }

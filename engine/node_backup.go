@@ -13,7 +13,7 @@ import (
 // Backup writes a backup of all groups to w, for [Restore] or 'paxbench restore', and returns each group's
 // description. The backup contains every write that was acknowledged before the call. It works on any node that has
 // state, and waits for a quorum until ctx ends. After an error, w holds an incomplete backup, which restore refuses.
-// Unlike the command, Backup does not compare this node's state with the other replicas'.
+// It returns ErrDiverged while the replicas differ. Unlike the command, it does not compare them once more.
 func (n *Node) Backup(ctx context.Context, w io.Writer) ([]Backup, error) {
 	archive := backupfile.NewWriter(w)
 	var groups []Backup

@@ -7,6 +7,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/remedy"
 )
 
 // A marker is a file that keeps a node from starting on its data directory, and says why. The node might not find the
@@ -28,6 +29,10 @@ func (n *Node) checkMarkers() error {
 	if err != nil {
 		return err
 	}
+	outvoted, err := n.c.settings().HasMarker(recovery.OutvotedFile)
+	if err != nil {
+		return err
+	}
 	why := func(name string) string {
 		text, _ := vfs.ReadSmall(n.c.dirFS(), filepath.Join(n.c.Dir, name), 64<<10) // the marker counts without its text
 		return strings.TrimSpace(string(text))
@@ -35,10 +40,22 @@ func (n *Node) checkMarkers() error {
 	if fenced {
 		return n.secondClusterError(why(recovery.FenceFile))
 	}
+	if outvoted {
+		return n.outvotedError(why(recovery.OutvotedFile), remedy.Situation(Examine(n.c)))
+	}
 	if diverged && !n.c.Rejoin { // Rejoin discards the data
 		return fmt.Errorf("engine: %w, so this data directory may hold wrong data, and the node does not start on it. "+
 			"Remove %s only if you know that this node's data is right. The node had stopped with: %s",
 			ErrDiverged, filepath.Join(n.c.Dir, recovery.DivergedFile), why(recovery.DivergedFile))
 	}
 	return nil
+}
+
+// outvotedError explains why a node stops or does not start, and what its operator can do.
+func (n *Node) outvotedError(why string, s remedy.Situation) error {
+	err := fmt.Errorf("engine: %w, and this node is outvoted: %s. Its data is kept, because the majority may be wrong. If this "+
+		"node's state is the right one, stop all nodes, and run 'paxbench refound --from %s'. If a build was faulty, run the "+
+		"right one on all nodes, and remove %s: the node then replays its log, and compares its state again. Otherwise discard "+
+		"this node's state:", ErrDiverged, why, n.c.Dir, filepath.Join(n.c.Dir, recovery.OutvotedFile))
+	return remedy.For(remedy.Case{Cause: remedy.WrongData, Situation: s}).Wrap(err)
 }

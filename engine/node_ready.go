@@ -45,10 +45,21 @@ func (n *Node) Ready() error {
 	if n.admission.ChecksBuild() {
 		return errors.New("this node is checking its new build against the data")
 	}
+	for _, g := range n.groups {
+		if g.applier.Replay.Running() {
+			return fmt.Errorf("group %d: this node has yet to reach the state that it had before its restart", g.id)
+		}
+		switch d := g.applier.Hashes.Dispute(); {
+		case d.Waits():
+			return fmt.Errorf("group %d: a peer has another state, and this node waits for a majority to confirm its own", g.id)
+		case d.Refuses():
+			return d.Err()
+		}
+	}
 	return nil
 }
 
-// caughtUp is Ready without the check of a new build, which needs the current state.
+// caughtUp is Ready without the checks of the build and the state, which need the current state.
 func (n *Node) caughtUp() error {
 	switch {
 	case n.Err() != nil:

@@ -51,6 +51,9 @@ func (n *Node) recover() ([]*paxos.Replica, error) {
 		err = n.checkOwnCluster(cores[0].Memberships())
 	}
 	if err == nil {
+		err = n.admission.LoadVerdicts()
+	}
+	if err == nil {
 		if digest := n.schemaDigest(); digest != "" {
 			n.admission.UseSchema(digest)
 			n.noteLeftovers(cores)

@@ -111,7 +111,7 @@ func (n *Node) closeTyped(save bool) error {
 	for groups := range slices.Chunk(typed, apply.SnapshotsAtOnce) {
 		var wait sync.WaitGroup
 		for _, g := range groups {
-			wait.Go(func() { errs[g.id-1] = g.applier.Typed.Close(save, n.admission.StateSeemsWrong(g.id)) })
+			wait.Go(func() { errs[g.id-1] = g.applier.Typed.Close(save) })
 		}
 		wait.Wait()
 	}

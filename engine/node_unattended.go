@@ -2,17 +2,21 @@ package engine
 
 import (
 	"context"
-	"errors"
 	"net"
 
 	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/internal/adminapi/triage"
 	"github.com/paxbench/paxbench/internal/base/dns"
+	"github.com/paxbench/paxbench/internal/remedy"
 )
 
 // rejoinsAfter reports whether a node that has failed to open with err tries again, as with Config.Rejoin.
 func (n *Node) rejoinsAfter(err error) bool {
 	c := &n.c
-	if !c.Unattended || c.Rejoin || c.AcceptTornTail || !recovery.IsLoss(err) && !errors.Is(err, ErrDiverged) {
+	if !c.Unattended || c.Rejoin || c.AcceptTornTail {
+		return false
+	}
+	if !recovery.IsLoss(err) && triage.Cause(err) != remedy.Diverged { // an outvoted node has another cause
 		return false
 	}
 	l := recovery.Loader{Settings: *c.settings(), PeerAddrs: c.PeerAddrs, TLS: c.TLS, Greeter: c.greeter()}

@@ -49,6 +49,10 @@ const (
 	MissingFiles               // too many files are open
 )
 
+// RefusedDiverged is the Reply.Index of a reply with StatusBusy if the replicas differ, and no majority agrees. Reply.Results
+// then holds the explanation.
+const RefusedDiverged uint32 = 1
+
 // QueryMode selects the consistency of a query.
 type QueryMode uint8
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -30,6 +31,11 @@ var (
 	// error text gives the reason. No command is accepted until a snapshot succeeds, so try again later. A node's error
 	// also matches ErrBusy. A client retries by itself, so its error matches client.ErrTimeout instead.
 	ErrLogFull error = &narrowError{"the log is full", ErrBusy}
+
+	// ErrDiverged says that the replicas of a group differ, and its text gives the remedy. It stops a node whose state is
+	// outvoted by a majority, or that disagrees with its peers about a chosen value. Reads, writes and backups return it
+	// while no majority has the same state.
+	ErrDiverged = remedy.NewSentinel(remedy.Diverged, "the replicas have diverged")
 
 	// ErrDiskFull is returned when disks are full or over quota, and no node is known that can take the request. Try
 	// again later.

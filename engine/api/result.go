@@ -23,6 +23,9 @@ func (r *Result) Err() error {
 	if r.Status == wire.StatusDiskFull && r.Index == wire.MissingFiles {
 		return ErrTooManyFiles
 	}
+	if r.Status == wire.StatusBusy && r.Index == wire.RefusedDiverged {
+		return fmt.Errorf("%w: %s", ErrDiverged, r.Results)
+	}
 	if r.Status == wire.StatusBusy && len(r.Results) > 0 {
 		return fmt.Errorf("%w: %s", ErrLogFull, r.Results)
 	}

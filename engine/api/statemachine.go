@@ -123,8 +123,8 @@ type Snapshot interface {
 }
 
 // Hasher is an optional interface for a StateMachine. StateHash returns a hash of everything applied so far. It must be
-// cheap, and must be equal on replicas that have applied the same slots. Status reports it, so that replicas can be
-// checked for divergence.
+// cheap, and must be equal on replicas that have applied the same slots. The nodes compare it every few seconds, and
+// one that differs from a majority stops with ErrDiverged. A new build must give the same hash for the same state.
 type Hasher interface {
 	StateHash() uint64
 }

@@ -20,6 +20,7 @@ var (
 	ErrDiskFull     = api.ErrDiskFull
 	ErrTooManyFiles = api.ErrTooManyFiles
 	ErrLogFull      = api.ErrLogFull
+	ErrDiverged     = api.ErrDiverged
 	ErrSessionGone  = api.ErrSessionGone
 	ErrInvalid      = api.ErrInvalid
 	ErrTooLarge     = api.ErrTooLarge
@@ -77,7 +78,11 @@ func newQueryError(text []byte) error {
 	if len(text) == 0 {
 		return ErrInvalid // the node itself refused the query because the group does not exist
 	}
-	return &QueryError{string(text[:min(len(text), queryErrorBytes)])}
+	why := string(text[:min(len(text), queryErrorBytes)])
+	if rest, ok := strings.CutPrefix(why, ErrDiverged.Error()); ok { // older clients would reject a status of its own
+		return fmt.Errorf("%w%s", ErrDiverged, rest)
+	}
+	return &QueryError{why}
 }
 
 func (e *QueryError) Error() string { return fmt.Sprintf("%v: %.200s", ErrInvalid, e.Text) }

@@ -1,10 +1,12 @@
 package client
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/pacing"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -223,6 +225,10 @@ func (c *Client) blockReply(l *link, b *block, r *wire.Reply, now int64) {
 	}
 	b.awaited, b.refused = false, true // this attempt was not executed
 	l.answered = max(l.answered, b.lastSent)
+	if err := (&api.Result{Reply: *r}).Err(); errors.Is(err, ErrDiverged) { // only an operator ends that, so a retry is futile
+		c.complete(l, b, r, b.outcome(err, err, fmt.Errorf("%w: %v", ErrUnknown, err)), now)
+		return
+	}
 	switch r.Status {
 	case wire.StatusNotLeader:
 		c.detach(l, r.Leader)

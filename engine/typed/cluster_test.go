@@ -105,6 +105,23 @@ func (c *cluster) awaitReady(id wire.NodeID) error {
 	return n.Close()
 }
 
+// awaitFailure waits until a node has stopped by itself, and returns its error.
+func (c *cluster) awaitFailure(id wire.NodeID) error {
+	n := c.Nodes[id]
+	testcluster.Eventually(c.t, "the node stops", func() bool { return n.Err() != nil })
+	delete(c.Nodes, id)
+	return n.Close()
+}
+
+// awaitOutvoted waits until a node has stopped as outvoted, and lets it start again.
+func (c *cluster) awaitOutvoted(id wire.NodeID) {
+	c.t.Helper()
+	if err := c.awaitFailure(id); !errors.Is(err, engine.ErrDiverged) {
+		c.t.Fatalf("node %d has stopped with %v", id, err)
+	}
+	check(c.t, os.Remove(filepath.Join(c.dirOf(id), "outvoted")))
+}
+
 // deploy restarts nodes with a build, and returns the first refusal.
 func (c *cluster) deploy(p program, ids ...wire.NodeID) error {
 	c.next = p

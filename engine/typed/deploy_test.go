@@ -2,6 +2,7 @@ package typed
 
 import (
 	"bytes"
+	"errors"
 	"maps"
 	"net/url"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/internal/test/testbin"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
@@ -103,13 +105,13 @@ func TestCloseLeavesNothingToReplay(t *testing.T) {
 	c.add(0, int(executed.Load()))
 }
 
-// Close must not make a wrong replay final, if the peers have shown it to be wrong.
+// A wrong replay must not become final, if the peers have shown it to be wrong.
 func TestCloseAfterWrongReplay(t *testing.T) {
 	withOldData(t, func(t *testing.T, c *cluster) {
 		c.crash(1)
 		check(t, c.deploy(bank(0, 0, nil, func(*account, Env, int) int { return 0 }), 1))
 		check(t, errOf(addCall.Do(t.Context(), c.group(2), 0)))
-		time.Sleep(11 * time.Second) // the replicas compare their states
+		c.awaitOutvoted(1)
 		check(t, c.deploy(plainBank, 1))
 		time.Sleep(11 * time.Second)
 		check(t, c.restartAll(countingBank))
@@ -117,7 +119,48 @@ func TestCloseAfterWrongReplay(t *testing.T) {
 	}, 3)
 }
 
-// If no peer has noticed a wrong replay, deleting the snapshot that Close has taken must undo it.
+// A replay after a crash must reach the confirmed state, whether the edit changes a result or only the state, and whether
+// or not the version is raised. The previous build must still find the data.
+func TestEditAfterCrashIsRefused(t *testing.T) {
+	for version := range 2 {
+		withOldData(t, func(t *testing.T, c *cluster) {
+			time.Sleep(8 * time.Second) // the state is confirmed
+			c.crashAll()
+			edited := bank(version, 0, nil, func(s *account, _ Env, n int) int { return s.Sum + n })
+			expectError(t, c.restartAll(edited), "computes another state", "previous build")
+			for id, n := range c.Nodes {
+				_ = n.Close() // it may have refused the build too
+				delete(c.Nodes, id)
+			}
+			check(t, c.restartAll(plainBank))
+			c.add(0, 5)
+		}, 1, 3)
+	}
+}
+
+// Replicas must find a difference in a large state that no result shows, without App.Clone.
+func TestLargeStatesAreCompared(t *testing.T) {
+	type state struct {
+		Bulk []byte
+		Odd  int32
+	}
+	var calls atomic.Int32
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, false, bank(0, 0, nil, func(s *state, _ Env, n int) int {
+			*s = state{make([]byte, 2*recommendedBytes), int32(n) * calls.Add(1)}
+			return 0
+		}))
+		c.add(0, 0)
+		check(t, c.restartAll(c.next))
+		c.add(1, 0)
+		time.Sleep(6 * time.Second)
+		if err := errOf(addCall.Do(t.Context(), c.group(1), 0)); !errors.Is(err, engine.ErrDiverged) {
+			t.Errorf("three different states take a command: %v", err)
+		}
+	})
+}
+
+// If the crash came before any confirmation, deleting the snapshot that Close has taken must undo it.
 func TestUndoWrongReplay(t *testing.T) {
 	withOldData(t, func(t *testing.T, c *cluster) {
 		c.crashAll()
@@ -325,9 +368,12 @@ func TestRiseNeedsEqualStates(t *testing.T) {
 			check(t, c.deploy(build(1, 2), 1))
 			c.add(1, 0)
 			check(t, c.deploy(build(1, 2), 2, 3))
-			c.log.await(t, "holds the upgrade back")
-			time.Sleep(2 * time.Second)
-			c.add(0, 0)
+			expectError(t, c.awaitFailure(1), "computes another state")
+			time.Sleep(20 * time.Second)
+			check(t, errOf(addCall.Do(t.Context(), c.group(2), 0)))
+			if version := c.group(2).StateMachineVersion(); version != 0 {
+				t.Fatalf("version %d is in force", version)
+			}
 			check(t, c.restartAll(build(0, 1)))
 		})
 	}

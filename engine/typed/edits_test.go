@@ -126,11 +126,11 @@ func TestChangedCommand(t *testing.T) {
 		check(t, c.deploy(capped, 1, 2))
 		check(t, errOf(addCall.Do(t.Context(), c.group(3), 499)))
 		c.log.await(t, "holds the upgrade back")
-		c.crash(3)
+		c.awaitOutvoted(3) // although it is right
 		check(t, c.deploy(capped, 3))
 		time.Sleep(10 * time.Second)
 		expectError(t, errOf(c.group(1).Snapshot(t.Context())), "computes another state")
-		check(t, c.deploy(plainBank, nodeIDs...))
+		check(t, c.restartAll(plainBank))
 		c.add(0, 500)
 	})
 }

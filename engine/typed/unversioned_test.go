@@ -1,8 +1,8 @@
 package typed
 
 import (
-	"context"
-	"sync"
+	"os"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -68,20 +68,19 @@ func TestReplacedNodeKeepsThePast(t *testing.T) {
 func TestEmptyNodeGetsLeadersState(t *testing.T) {
 	for _, saved := range []bool{false, true} {
 		withOldData(t, func(t *testing.T, c *cluster) {
+			c.wipe(3)
 			c.crash(2)
-			check(t, c.deploy(scaledBank(2), 1, 2))
+			check(t, c.openAll(scaledBank(2), 2))
+			c.log.await(t, "differ from this node's")
 			if saved {
 				check(t, errOf(c.group(2).Snapshot(t.Context())))
-				check(t, c.deploy(scaledBank(2), 2))
 			}
-			c.expectSum(10, 2)
 			c.lead(1)
-			c.wipe(3)
 			c.Net.Cut(1, 3, true)
 			check(t, c.openAll(scaledBank(2), 3))
 			time.Sleep(time.Second)
 			c.Net.Heal()
-			check(t, c.awaitAll())
+			c.awaitOutvoted(2)
 			c.expectSum(5, 3)
 		}, 3)
 	}
@@ -92,56 +91,41 @@ func TestRollbackOfOutvotedCanaries(t *testing.T) {
 	withOldData(t, func(t *testing.T, c *cluster) {
 		canaries := nodeIDs[:len(c.Members)/2]
 		check(t, c.deploy(scaledBank(2), canaries...))
-		for _, n := range []int{0, 1} {
-			check(t, errOf(addCall.Do(t.Context(), c.group(3), n)))
-			time.Sleep(11 * time.Second) // the replicas compare their states
+		time.Sleep(11 * time.Second) // the replicas compare their states
+		check(t, errOf(addCall.Do(t.Context(), c.group(3), 1)))
+		for _, id := range canaries {
+			c.awaitOutvoted(id)
 		}
-		c.expectSum(7, canaries...)
 		check(t, c.deploy(scaledBank(1), canaries...))
 		c.expectSum(6, canaries...)
-		c.log.await(t, "the state is not saved")
 	}, 3, 5)
 }
 
-// An edit that is deployed under writes leaves three states. The advice of status must spread the chosen one while writes go
-// on, so that the next version can come into force. The chosen node has neither the newest snapshot nor the replay's state.
+// A command that is not deterministic leaves three states. The advice of status must spread the chosen one, so that writes
+// resume, and the next version can come into force.
 func TestStatusRepairsThreeStates(t *testing.T) {
 	testlong.Only(t)
 	const chosen = 2
-	fixed := scaledBank(2)
-	c := newCluster(t, true, plainBank)
+	var calls atomic.Int64
+	app := New[account]()
+	NewCommand(app, "add", func(s *account, env Env, n int) (int, error) { return addToSum(s, env, n*int(calls.Add(1))), nil })
+	declareSum(app)
+	c := newCluster(t, true, program{create: app.NewStateMachine})
 	c.electionTicks = 200 // a busy machine must not move the leader
-	for _, id := range nodeIDs {
-		check(t, errOf(addCall.Do(t.Context(), c.group(id), 1)))
-		check(t, c.deploy(fixed, id))
-	}
-	want := c.sum(chosen)
-	g := c.group(chosen)
-	writing, stop := context.WithCancel(t.Context())
-	var writer sync.WaitGroup
-	defer writer.Wait()
-	defer stop()
-	writer.Go(func() {
-		for ; writing.Err() == nil; want += 2 {
-			if _, err := addCall.Do(t.Context(), g, 1); err != nil {
-				t.Error(err)
-				return
-			}
-			time.Sleep(5 * time.Millisecond)
-		}
-	})
-	empty := func(id wire.NodeID) {
-		c.lead(chosen)
-		c.wipe(id)
-		check(t, c.deploy(fixed, id))
-	}
+	check(t, c.deploy(c.next, nodeIDs...))
+	c.lead(chosen)
+	want, err := addCall.Do(t.Context(), c.group(chosen), 1)
+	check(t, err)
 	c.awaitStatus("paxbench transfer --to NODE")
-	empty(1)
-	c.awaitStatus("discard the state of node 3")
-	empty(3)
+	c.awaitStatus("IT ACCEPTS NO WRITES")
+
+	fixed := scaledBank(2)
+	c.wipe(1)
+	check(t, c.deploy(fixed, 1))
+	c.awaitOutvoted(3)
+	check(t, os.RemoveAll(c.dirOf(3)))
+	check(t, c.deploy(fixed, 3))
 	c.awaitStatus("any one node may")
-	stop()
-	writer.Wait()
 	c.expectSum(want, nodeIDs...)
 	fixed.version = 1
 	check(t, c.deploy(fixed, nodeIDs...))

@@ -9,6 +9,7 @@
 //	schema.go      the check of a typed state machine's build
 //	fence.go       stopping a node that has started a second cluster
 //	hashes.go      the comparison of the replicas' hashes
+//	verdict.go     what a replica does if they differ, and with verdict_file.go what a restart remembers
 //	frames.go      the messages that all of this sends and receives
 //	step.go        the periodic work
 //
@@ -49,6 +50,8 @@ type Host interface {
 	ServesFollowers(peer wire.NodeID) (ok, known bool)
 	// Fence stops the node as a second cluster, and keeps it from starting on this directory again.
 	Fence(why string)
+	// Outvoted does the same for a node whose state in a group differs from a majority's.
+	Outvoted(g wire.GroupID, why string)
 }
 
 // Group is what a Controller needs from one of the node's groups. No method blocks.
@@ -78,11 +81,13 @@ type Group interface {
 	// ReadBarrier is like Barrier, but a follower asks its leader.
 	ReadBarrier(fn func())
 
-	// Hasher reports whether the state machine has a hash of its own, which may be costly.
-	Hasher() bool
 	// Sample calls fn with the replica's recent hashes, unless the state machine hangs. urgent says that a node waits for
 	// the comparison.
 	Sample(urgent bool, fn func([]health.Sample))
+	// SetDispute is documented at apply.Hashes.
+	SetDispute(*apply.Dispute)
+	// ExpectHash is apply.Replay.Expect.
+	ExpectHash(want health.Sample, file string)
 }
 
 // Config holds a node's settings, after its log has been opened. Package engine documents most of them.
@@ -129,6 +134,7 @@ type Controller struct {
 	votes         votes
 	confirmations confirmations
 	schedule      schedule
+	verdicts      verdicts
 	lastDial      atomic.Pointer[dial]
 	warnedGrown   atomic.Bool
 
@@ -184,9 +190,10 @@ func (a *Controller) AddGroup(g Group) {
 // Started is called when the node has loaded its data.
 func (a *Controller) Started() { a.registry.Started() }
 
-// Close prevents further writes to the node's identity. It does nothing if a is nil.
+// Close prevents further writes to the node's directory. It does nothing if a is nil.
 func (a *Controller) Close() {
 	if a != nil {
+		a.closeVerdicts()
 		a.registry.Close()
 	}
 }

@@ -37,6 +37,7 @@ type fixture struct {
 	discards     int
 	disconnected []wire.NodeID
 	fenced       bool
+	outvoted     bool
 }
 
 func (f *fixture) Now() int64                          { return f.now }
@@ -47,6 +48,8 @@ func (f *fixture) ServesFollowers(id wire.NodeID) (ok, known bool) {
 	return id != 0 && !f.oldPeers, id != 0
 }
 func (f *fixture) Fence(string) { f.fenced = true }
+
+func (f *fixture) Outvoted(wire.GroupID, string) { f.outvoted = true }
 
 func (f *fixture) Ready() error {
 	if f.beforeReady != nil {
@@ -65,6 +68,8 @@ type fakeGroup struct {
 	applied         wire.Slot
 	hash            uint64
 	proposed        int
+	dispute         *apply.Dispute
+	expected        health.Sample
 }
 
 func (g *fakeGroup) Members() *replica.Members { return &g.members }
@@ -76,9 +81,11 @@ func (g *fakeGroup) Version() int              { return g.version }
 func (g *fakeGroup) VotesLost(string)          { g.losses++ }
 func (g *fakeGroup) Dismiss()                  { g.removed = true }
 func (g *fakeGroup) ReadBarrier(fn func())     { g.Barrier(fn) }
-func (g *fakeGroup) Hasher() bool              { return false }
 func (g *fakeGroup) LacksSchema() bool         { return false }
 func (g *fakeGroup) Build() Build              { return nil }
+
+func (g *fakeGroup) SetDispute(d *apply.Dispute)             { g.dispute = d }
+func (g *fakeGroup) ExpectHash(want health.Sample, _ string) { g.expected = want }
 
 func (g *fakeGroup) NextStamp() apply.Stamp {
 	return apply.Stamp{Levels: g.node.LevelsAbove(identity.Levels{Level: identity.Level, Version: g.version})}

@@ -11,11 +11,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// Nodes send each other the hashes that 'paxbench status' compares, so that a metric shows a divergence. They only report
-// it, because a program may return different results on purpose.
+// Nodes send each other the hashes that 'paxbench status' compares. verdict.go acts on a difference.
 
-// An idle group sends its hashes once in idleHashEvery rounds, for peers that have restarted. So does a group with a
-// Hasher, whose hash may be costly.
+// An idle group sends its hashes once in idleHashEvery rounds, for peers that have restarted.
 const idleHashEvery = 12
 
 // hashes holds the latest samples of a group's replicas, including this node's.
@@ -24,8 +22,8 @@ type hashes struct {
 
 	mu      sync.Mutex
 	samples map[wire.NodeID][]health.Sample
-	differs map[wire.NodeID]wire.Slot // the replicas that differed from this node's when last compared, and since when
-	matched bool                      // a peer has had the same typed state in this run
+	differs map[wire.NodeID]bool // the replicas that differed from this node's when last compared
+	verdict verdict
 }
 
 // peersReadHashes reports whether no member can run a build that would misread the frames. Without a handshake, EntryLevel
@@ -44,7 +42,7 @@ func (a *Controller) exchangeHashes(round int) {
 		if at == 0 { // a node without data only assumes its level
 			continue
 		}
-		if at != g.hashes.sentAt && !g.Hasher() || (round+i)%idleHashEvery == 0 {
+		if at != g.hashes.sentAt || (round+i)%idleHashEvery == 0 {
 			g.hashes.sentAt = at
 			a.sample(g, false)
 		}
@@ -55,45 +53,54 @@ func (a *Controller) sample(g *group, urgent bool) {
 	g.Sample(urgent, func(samples []health.Sample) { a.sendHashes(g, samples) })
 }
 
-// A request for hashes is a single sample of slot 0. Its Hash is one of these.
+// A request for hashes is a single sample of slot 0. Its Hash is one of these, and this build treats them alike.
 const (
 	askUsual  = 0
-	askStates = 1 // of a typed state, even if commands must wait long for them; builds up to v0.7.0 ignore it
+	askStates = 1 // builds up to v0.9.0 hash a large typed state only for this one, and builds up to v0.7.0 ignore it
 )
 
 // requestHashes makes all replicas send their samples now.
-func (a *Controller) requestHashes(g *group, ask uint64) {
-	request := []health.Sample{{Hash: ask}}
-	a.broadcastHashes(g, request)
-	a.receiveHashes(g, a.c.Node, request)
+func (a *Controller) requestHashes(g *group) {
+	a.broadcastHashes(g, []health.Sample{{Hash: askStates}})
+	a.broadcastHashes(g, []health.Sample{{Hash: askUsual}})
+	a.answerRequest(g)
 }
 
-func (a *Controller) receiveHashes(g *group, from wire.NodeID, samples []health.Sample) {
-	states := slices.Equal(samples, []health.Sample{{Hash: askStates}})
-	if !states && !slices.Equal(samples, []health.Sample{{Hash: askUsual}}) {
-		a.compareHashes(g, from, samples)
-		return
-	}
-	if states && a.build.digest != "" {
-		g.Build().SampleStatesFor(compareWait)
-	}
-	if !a.c.Auxiliary {
+func (a *Controller) answerRequest(g *group) {
+	if !a.c.Auxiliary && g.Applied() > 0 { // a sample of slot 0 would look like a request
 		a.sample(g, true)
 	}
+}
+
+func (a *Controller) receiveHashes(g *group, from wire.NodeID, received []wire.Hash) {
+	if len(received) == 1 && received[0].Slot == 0 {
+		if received[0].Hash <= askStates && !received[0].Results {
+			a.answerRequest(g)
+		}
+		return
+	}
+	samples := make([]health.Sample, len(received))
+	for i, h := range received {
+		samples[i] = health.Sample{Slot: h.Slot, Hash: h.Hash, Results: h.Results}
+	}
+	a.compareHashes(g, from, samples)
 }
 
 func (a *Controller) sendHashes(g *group, samples []health.Sample) {
 	if len(samples) == 0 {
 		return
 	}
-	a.compareHashes(g, a.c.Node, samples)
 	if a.build.digest == "" || !g.Build().Unconfirmed() { // two unconfirmed states must not confirm each other
 		a.broadcastHashes(g, samples)
 	}
+	a.compareHashes(g, a.c.Node, samples) // last, because it may stop the node
 }
 
 func (a *Controller) broadcastHashes(g *group, samples []health.Sample) {
-	data := wire.AppendHashes(nil, samples)
+	var data []byte
+	for _, x := range samples {
+		data = wire.AppendHashes(data, []wire.Hash{{Slot: x.Slot, Hash: x.Hash, Results: x.Results}})
+	}
 	for _, m := range g.Members().Newest().All() {
 		if m.Node != a.c.Node {
 			a.send(m.Node, wire.Message{Kind: wire.KindHashes, Group: g.id, Data: data})
@@ -105,29 +112,39 @@ func (a *Controller) broadcastHashes(g *group, samples []health.Sample) {
 func (a *Controller) compareHashes(g *group, from wire.NodeID, samples []health.Sample) {
 	h := &g.hashes
 	h.mu.Lock()
-	defer h.mu.Unlock()
 	if h.samples == nil {
 		h.samples = map[wire.NodeID][]health.Sample{}
-		h.differs = map[wire.NodeID]wire.Slot{}
+		h.differs = map[wire.NodeID]bool{}
 	}
 	h.samples[from] = samples
+	own := h.samples[a.c.Node]
 	members := g.Members()
-	maps.DeleteFunc(h.differs, func(id wire.NodeID, _ wire.Slot) bool { return !members.Hears(id) })
+	voters := a.votersWithState(g)
+	maps.DeleteFunc(h.differs, func(id wire.NodeID, _ bool) bool { return !members.Hears(id) })
+	var disputed wire.Slot
 	for _, id := range members.Senders {
-		switch slot, differ := health.Differ(h.samples[a.c.Node], h.samples[id]); {
-		case differ && h.differs[id] == 0:
-			h.differs[id] = slot
+		switch slot, differ := health.Differ(own, h.samples[id]); {
+		case differ && !h.differs[id]:
+			h.differs[id] = true
 			a.c.Log.Error("the state or the results of a peer differ from this node's: run 'paxbench status'",
 				"group", uint32(g.id), "peer", uint32(id), "slot", uint64(slot))
+			if slices.Contains(voters, id) {
+				disputed = max(disputed, slot)
+			}
 		case !differ && slot != 0:
 			delete(h.differs, id)
-			if a.build.digest != "" && id != a.c.Node {
-				h.matched = true
-				if own := h.samples[a.c.Node]; !own[len(own)-1].Results {
-					g.Build().Matched(slot)
-				}
+			if a.build.digest != "" && id != a.c.Node && !own[len(own)-1].Results {
+				g.Build().Matched(slot)
 			}
 		}
+	}
+	if len(h.differs) > 0 && a.edited(g) && a.upgrading() && !a.build.pending.Load() {
+		g.Build().DistrustBuild(errBuildDiffers) // at once, because an outvoted peer may soon return with this build
+	}
+	outvoted := a.judge(g, voters, disputed)
+	h.mu.Unlock()
+	if outvoted != nil {
+		a.stopOutvoted(g, *outvoted)
 	}
 }
 
@@ -139,34 +156,6 @@ func (a *Controller) Divergent() (n int) {
 		g.hashes.mu.Unlock()
 	}
 	return n
-}
-
-// StateSeemsWrong reports whether the comparisons speak against this node's typed state in a group.
-func (a *Controller) StateSeemsWrong(id wire.GroupID) bool {
-	return a.groups[id-1].hashes.seemsWrong(a.c.Node)
-}
-
-// seemsWrong reports whether this node differs from a peer, and has either matched none since it started, or is outvoted by
-// the replicas on that peer's side. A mere difference is not enough, because the peers of a faulty node see one too.
-func (h *hashes) seemsWrong(self wire.NodeID) bool {
-	h.mu.Lock()
-	differs := maps.Clone(h.differs)
-	nodes := slices.Collect(maps.Keys(h.samples))
-	matched := h.matched
-	h.mu.Unlock()
-	if !matched {
-		return len(differs) > 0
-	}
-	others := slices.Collect(maps.Keys(differs))
-	for peer, since := range differs {
-		ours, _ := h.tally(self, nodes, since) // includes this node, but no peer that was down by then
-		_, differFromPeer := h.tally(peer, others, 1)
-		theirs := len(others) - differFromPeer
-		if theirs > max(ours, 1) {
-			return true
-		}
-	}
-	return false
 }
 
 // diverged reports whether a peer differed from this node when they were last compared.
@@ -210,9 +199,8 @@ type comparison struct {
 // requestPauseMin is the first pause between two requests for hashes. The pauses double.
 const requestPauseMin = 50 * time.Millisecond
 
-// compare takes a step in a comparison, and counts the peers that match and the peers that differ. states says that the
-// results of a large state are not enough.
-func (a *Controller) compare(g *group, c *comparison, peers []wire.NodeID, states bool) (equal, different int) {
+// compare takes a step in a comparison, and counts the peers that match and the peers that differ.
+func (a *Controller) compare(g *group, c *comparison, peers []wire.NodeID) (equal, different int) {
 	now := a.host.Now()
 	if c.since == 0 {
 		*c = comparison{since: max(g.Applied(), 1), began: now, askAt: now}
@@ -222,10 +210,7 @@ func (a *Controller) compare(g *group, c *comparison, peers []wire.NodeID, state
 	}
 	if now >= c.askAt && len(peers) > 0 && a.peersReadHashes() {
 		c.askAt = now + max(now-c.began, int64(requestPauseMin))
-		if states {
-			a.requestHashes(g, askStates)
-		}
-		a.requestHashes(g, askUsual) // also for the builds that ignore askStates
+		a.requestHashes(g)
 	}
 	return g.hashes.tally(a.c.Node, peers, c.since)
 }

@@ -123,7 +123,7 @@ func (a *Controller) mayRise(g *group) bool {
 	unconfirmed := g.Build().Unconfirmed()
 	if unconfirmed || upgraded && !c.equal {
 		peers := a.peersWithState(g)
-		equal, _ := a.compare(g, &c.last, peers, true)
+		equal, _ := a.compare(g, &c.last, peers)
 		c.equal = equal == len(peers) || !g.Build().Comparable()
 	}
 	return upgraded && c.equal && !unconfirmed

@@ -13,7 +13,7 @@ import (
 )
 
 // A schema does not show what the commands do. An edited build must therefore also compute the same state as its peers.
-// Until the node is ready, a difference stops it. Later it only holds the upgrade back, because a majority may run the build.
+// Until the node is ready, any difference stops it. Later a majority may run the build, and then holds the upgrade back.
 
 // Build is a group's part in the check of a typed state machine's build. The methods are documented at apply.Typed.
 type Build interface {
@@ -28,7 +28,6 @@ type Build interface {
 	Dropped() upkeep.Drop
 	Unconfirmed() bool
 	Matched(wire.Slot)
-	SampleStatesFor(time.Duration)
 	SnapshotsHeld() error
 }
 
@@ -151,7 +150,7 @@ func (a *Controller) matchesPeers(g *group) bool {
 		wait += idleHashEvery * hashInterval
 	}
 	peers := a.peersWithState(g)
-	equal, different := a.compare(g, &c.first, peers, b.Unconfirmed())
+	equal, different := a.compare(g, &c.first, peers)
 	switch err := b.SnapshotsHeld(); {
 	case equal > 0, g.hashes.disagree(peers, c.first.since): // if the peers disagree, the cause need not be this build
 		return true
@@ -185,11 +184,7 @@ func (a *Controller) watchBuild() {
 		return
 	}
 	for _, g := range a.groups {
-		b := g.Build()
-		if b.Edited() && g.hashes.diverged() {
-			b.DistrustBuild(errBuildDiffers)
-		}
-		if err := b.Objection(); err != nil && !a.build.objects.Swap(true) {
+		if err := g.Build().Objection(); err != nil && !a.build.objects.Swap(true) {
 			a.c.Log.Error("this node holds the upgrade back and takes no snapshots", "group", uint32(g.id), "err", err)
 		}
 	}

@@ -138,6 +138,7 @@ type Applier struct {
 	Reader   Reader
 	Status   Status
 	Hashes   Hashes
+	Replay   Replay
 	Digests  Digests
 	Sizes    Sizes
 	Scrubber Scrubber
@@ -201,6 +202,7 @@ func New(c Config, h Host, sm api.StateMachine) *Applier {
 	a.Sizes.a = a
 	a.Digests.a = a
 	a.Hashes.a = a
+	a.Replay.a = a
 	a.Status.a = a
 	a.Typed.a = a
 	a.clocked, _ = sm.(api.Clocked)
@@ -359,7 +361,7 @@ func (a *Applier) handle(it *item) {
 	case itemReads:
 		a.Reader.confirmed(it.reads)
 	case itemQuery:
-		a.Reader.answerQuery(it.query, a.host.Epoch())
+		a.Reader.stale(it.query)
 	case itemLease:
 		a.Reader.leased(it.query)
 	case itemCall:

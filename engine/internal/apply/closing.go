@@ -27,22 +27,21 @@ func (t *Typed) BeginClose() { t.closing.Store(true) }
 // Closing reports whether BeginClose has been called.
 func (t *Typed) Closing() bool { return t.closing.Load() }
 
-// Close releases a typed state, if there is one. If save is set, it first takes a snapshot, unless the state seems
+// Close releases a typed state, if there is one. If save is set, it first takes a snapshot, unless the state may be
 // wrong: the previous build must then get to replay the log. The applier and the snapshot writer must have stopped.
-func (t *Typed) Close(save, seemsWrong bool) error {
+func (t *Typed) Close(save bool) error {
 	if t.sm == nil {
 		return nil
 	}
 	defer t.a.sessions.Release()
-	if !save || t.a.dead || !t.SavesAtClose() {
+	if !save || t.a.dead || !t.SavesAtClose() || t.a.Replay.unchecked() {
 		return nil
 	}
 	if t.a.sessions.Commands == 0 || t.a.applied <= t.a.snapshots.Newest() {
 		return nil
 	}
-	if seemsWrong {
-		t.a.log.Warn("the state is not saved, because it differs from the peers', so the next start replays the log: " +
-			"start the previous build, and run 'paxbench status'")
+	if t.a.Hashes.Dispute() != nil {
+		t.a.log.Warn("the state is not saved, because it differs from a peer's, so the next start replays the log")
 		return nil
 	}
 	view, err := t.a.view()

@@ -69,6 +69,13 @@ func (a *Applier) slot(it *item) {
 	commands := int64(a.sessions.Commands - before)
 	c.Frame.Release()
 	a.applied, a.ballot, a.checksum = c.Slot, c.Ballot, c.Checksum
+	if err := a.Replay.check(); err != nil {
+		a.stopOn(err)
+		if it.inflight != nil {
+			request.PutInflight(it.inflight)
+		}
+		return
+	}
 	a.published()
 	a.Hashes.sampleHash()
 	a.Count.Slots.Inc()

@@ -12,11 +12,12 @@ type Hashes struct {
 	a        *Applier
 	sampler  health.Sampler
 	sampling atomic.Bool // a request of ReadSamples is pending
+	dispute  atomic.Pointer[Dispute]
 }
 
 // sampleHash records the state hash after the slot that was just applied, if the sampler wants it.
 func (hs *Hashes) sampleHash() {
-	if hs.a.Typed.samplesState() {
+	if hs.a.Typed.HasSchema() {
 		hs.a.Typed.hashes.sampleStateIfDue()
 	}
 	if !hs.sampler.Due(hs.a.applied) {
@@ -27,14 +28,25 @@ func (hs *Hashes) sampleHash() {
 	}
 }
 
-// Samples passes fn the hashes with which 'status' compares the replicas, and starts recording later ones. Call it only from
-// a ReadState callback that has received a state.
-func (hs *Hashes) Samples(fn func([]health.Sample)) {
+// Samples passes fn the hashes with which the replicas are compared, and starts recording later ones. urgent says that an
+// operator or a node waits for the comparison. Call it only from a ReadState callback that has received a state.
+func (hs *Hashes) Samples(urgent bool, fn func([]health.Sample)) {
 	hs.a.Typed.noteDrop(true)
-	if hs.a.Typed.HasSchema() && !hs.a.Typed.sm.Outgrown() {
-		hs.a.Typed.hashes.stateSamples(true, fn)
+	if hs.a.Typed.HasSchema() {
+		hs.a.Typed.hashes.stateSamples(urgent, fn)
 	} else {
 		fn(hs.plainSamples())
+	}
+}
+
+// Large reports whether the state is typed, and takes long to hash. Call it only from a ReadState callback.
+func (hs *Hashes) Large() bool { return hs.a.Typed.HasSchema() && hs.a.Typed.sm.Outgrown() }
+
+// forget drops the samples from before a reset of the results' hash, which would still differ from the peers'.
+func (hs *Hashes) forget() {
+	hs.sampler = health.Sampler{}
+	if h := hs.a.Typed.hashes; h != nil {
+		h.inTurn(func() { h.samples = health.Sampler{} })
 	}
 }
 
@@ -48,7 +60,7 @@ func (hs *Hashes) plainSamples() []health.Sample {
 	return samples
 }
 
-// ReadSamples is like Samples for the peers, once the applier has worked through its queue. It does nothing while an
+// ReadSamples calls Samples once the applier has worked through its queue. It does nothing while an
 // earlier call is pending, so that requests do not pile up behind a state machine that hangs.
 func (hs *Hashes) ReadSamples(urgent bool, fn func([]health.Sample)) {
 	if hs.sampling.Swap(true) {
@@ -63,12 +75,7 @@ func (hs *Hashes) ReadSamples(urgent bool, fn func([]health.Sample)) {
 			hs.sampling.Store(false)
 			return
 		}
-		hs.a.Typed.noteDrop(true)
-		if hs.a.Typed.samplesState() {
-			hs.a.Typed.hashes.stateSamples(urgent, done)
-		} else {
-			done(hs.plainSamples())
-		}
+		hs.Samples(urgent, done)
 	}}
 	hs.a.Status.add(q)
 	hs.a.put(item{kind: itemStatus, status: q})
@@ -76,10 +83,10 @@ func (hs *Hashes) ReadSamples(urgent bool, fn func([]health.Sample)) {
 
 // sample returns the hash of a Hasher, or else the hash of the results.
 func (hs *Hashes) sample() (x health.Sample, ok bool) {
+	x = health.Sample{Slot: hs.a.applied, Hash: hs.a.sessions.Results, Log: hs.a.checksum}
 	if !hs.a.Hasher() {
-		return health.Sample{Slot: hs.a.applied, Hash: hs.a.sessions.Results}, hs.a.sessions.Results != 0
+		return x, x.Hash != 0
 	}
-	x.Slot = hs.a.applied
 	x.Hash, ok = hs.stateHash()
 	return x, ok
 }

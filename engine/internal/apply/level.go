@@ -90,6 +90,9 @@ func (a *Applier) applyLevels(blk wire.Block) {
 	if a.run.level = blk.Level(); a.run.level >= feature.ResultHash && a.sessions.Results == 0 || blk.ResetsResults() {
 		a.sessions.Results = 1 // all replicas start here, because older builds' snapshots lack the hash
 	}
+	if blk.ResetsResults() {
+		a.Hashes.forget()
+	}
 	schema := blk.Bytes()[wire.BlockHeaderSize:]
 	if err := a.reach(level.Levels{Level: int(blk.Level()), Version: blk.Version()}, schema); err != nil {
 		a.stopOn(fmt.Errorf("engine: slot %d: %w", a.run.slot, err))

@@ -27,9 +27,26 @@ type Reader struct {
 	running     []*backgroundQuery    // started and not yet delivered
 }
 
+// mustWait reports whether a query that needs the given slot cannot be answered yet.
+func (r *Reader) mustWait(slot wire.Slot) bool {
+	return slot > r.a.applied || r.a.Hashes.Dispute().Waits()
+}
+
+// stale answers a query from the present state.
+func (r *Reader) stale(q *request.Query) {
+	if !r.mustWait(0) {
+		r.answerQuery(q, r.a.host.Epoch())
+		return
+	}
+	b := request.GetReadBatch()
+	b.Queries = append(b.Queries, q)
+	b.Epoch = r.a.host.Epoch()
+	r.waiting = append(r.waiting, b)
+}
+
 // confirmed answers queries whose read index is known, or keeps them until it is applied.
 func (r *Reader) confirmed(b *request.ReadBatch) {
-	if b.Slot > r.a.applied {
+	if r.mustWait(b.Slot) {
 		r.waiting = append(r.waiting, b)
 		return
 	}
@@ -44,7 +61,7 @@ func (r *Reader) leased(q *request.Query) {
 		q.Seal()
 		q.From = max(q.From, r.a.host.LeaseFrom())
 	}
-	if q.From > r.a.applied {
+	if r.mustWait(q.From) {
 		b := request.GetReadBatch()
 		b.Queries = append(b.Queries, q)
 		b.Slot = q.From
@@ -79,7 +96,7 @@ func (r *Reader) failWaiting(status wire.Status) {
 func (r *Reader) answerWaiting() {
 	kept := r.waiting[:0]
 	for _, b := range r.waiting {
-		if b.Slot > r.a.applied {
+		if r.mustWait(b.Slot) {
 			kept = append(kept, b)
 			continue
 		}
@@ -158,6 +175,10 @@ func (r *Reader) expire(q *request.Query) bool {
 func (r *Reader) read(q *request.Query) {
 	r.out = wire.Answer{Slot: r.a.applied}
 	r.concurrency = 0
+	if err := r.a.Hashes.Dispute().Err(); err != nil {
+		r.refuse(q, err)
+		return
+	}
 	if q.Barrier() {
 		q.Covered = q.Count
 		return
@@ -168,6 +189,26 @@ func (r *Reader) read(q *request.Query) {
 	}
 	body, err := r.query(q.Req)
 	r.out.Status, r.out.Body = outcomeOf(body, err)
+}
+
+// refuse answers q with err, as if the state machine had returned that.
+func (r *Reader) refuse(q *request.Query, err error) {
+	if q.Count == 0 {
+		r.out.Status, r.out.Body = outcomeOf(nil, err)
+		return
+	}
+	r.beginAnswers(q)
+	for q.Covered < q.Count && len(r.answers) < wire.AnswersBytes {
+		r.appendAnswer(q, nil, err)
+	}
+	r.out.Body = r.answers
+}
+
+func (r *Reader) beginAnswers(q *request.Query) {
+	r.answers = r.answers[:0]
+	q.Covered = 0
+	q.Skipped = 0
+	q.ResetCauses()
 }
 
 // outcomeOf converts the state machine's answer to the status and body sent to the client.
@@ -196,10 +237,7 @@ const (
 // answers only a prefix of the block (at least one query), and the client resends the rest. It also stops before a query
 // that must run in the background, even the first, unless the block skips those.
 func (r *Reader) readAll(q *request.Query) {
-	r.answers = r.answers[:0]
-	q.Covered = 0
-	q.Skipped = 0
-	q.ResetCauses()
+	r.beginAnswers(q)
 	reqs, begun := wire.Questions(q.Req, q.Count), int64(0)
 	for q.Covered < q.Count && len(r.answers) < wire.AnswersBytes && r.concurrency <= 0 {
 		if q.Covered > 0 {

@@ -150,21 +150,3 @@ func (t *Typed) trialFailed() bool {
 	last := t.trial.Load()
 	return last != nil && last.failed && t.a.host.Now() < last.retryAt
 }
-
-// samplesState reports whether the samples for the peers are hashes of a typed state. Commands wait for the hash of a large
-// state only after SampleStatesFor.
-func (t *Typed) samplesState() bool {
-	if !t.HasSchema() {
-		return false
-	}
-	until := t.hashes.wantedUntil.Load()
-	wanted := until != 0 && t.a.host.Now() < until
-	return wanted || !t.sm.Outgrown() || t.sm.Clones()
-}
-
-// SampleStatesFor makes the replica hash its typed state for a while, however large it is.
-func (t *Typed) SampleStatesFor(d time.Duration) {
-	if t.sm != nil {
-		t.hashes.wantedUntil.Store(t.a.host.Now() + int64(d))
-	}
-}

@@ -67,7 +67,7 @@ func (a *Applier) BackupSlot() wire.Slot {
 
 // snapshot captures a point-in-time view of the state and writes it in the background while the applier continues.
 func (a *Applier) snapshot() {
-	if a.Typed.defersSnapshot() {
+	if a.Replay.Running() || a.Typed.defersSnapshot() {
 		return
 	}
 	if a.c.Snapshotting.Inc() > SnapshotsAtOnce {

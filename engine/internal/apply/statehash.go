@@ -40,8 +40,6 @@ type stateHashes struct {
 	askedAt  wire.Slot                        // the applied slot at the last request
 	tail     chan struct{}                    // closed when the last function given to inTurn has returned
 
-	wantedUntil aligned.Int64 // see SampleStatesFor
-
 	// The functions given to inTurn write these.
 	samples health.Sampler
 	clones  atomic.Int32  // the states that wait to be hashed
@@ -84,21 +82,27 @@ func (h *stateHashes) hashed() bool {
 	return h.pending != nil && h.commands == h.a.sessions.Commands
 }
 
-// hashState passes the hash of the typed state to fn, in turn. The next snapshot reports an error too.
-func (h *stateHashes) hashState(fn func(upkeep.StateHash, error)) {
+// presentHash returns a function that gives the hash of the present state, and may run later on any goroutine.
+func (h *stateHashes) presentHash() func() (upkeep.StateHash, error) {
 	if !h.hashed() {
 		h.pending = h.startHash()
 		h.commands = h.a.sessions.Commands
 	}
 	pending := h.pending
 	results := h.a.sessions.Results
-	h.inTurn(func() {
+	return func() (upkeep.StateHash, error) {
 		hash, err := pending()
 		if hash.Partial { // only the results can show a difference in the rest
 			hash.Sum ^= results
 		}
-		fn(hash, err)
-	})
+		return hash, err
+	}
+}
+
+// hashState passes the hash of the typed state to fn, in turn. The next snapshot reports an error too.
+func (h *stateHashes) hashState(fn func(upkeep.StateHash, error)) {
+	hash := h.presentHash()
+	h.inTurn(func() { fn(hash()) })
 }
 
 // startHash does the part of a hash for which commands must wait, and returns the rest.
@@ -137,10 +141,11 @@ func (h *stateHashes) sampleState(factor int64) {
 	if (soon || busy) && !h.hashed() {
 		return
 	}
-	slot := h.a.applied
+	x := health.Sample{Slot: h.a.applied, Log: h.a.checksum}
 	h.hashState(func(hash upkeep.StateHash, err error) {
 		if err == nil {
-			h.samples.Add(health.Sample{Slot: slot, Hash: hash.Sum})
+			x.Hash = hash.Sum
+			h.samples.Add(x)
 		}
 	})
 }

@@ -67,7 +67,7 @@ func (a *Applier) CloseStore(commit bool) (err error) {
 	if a.store == nil {
 		return nil
 	}
-	if commit && !a.dead && a.snapshots.Closing() {
+	if commit && !a.dead && !a.Replay.unchecked() && a.snapshots.Closing() {
 		err = a.store.commit(true)
 	}
 	a.sessions.Release()
@@ -175,6 +175,10 @@ func (st *store) commitIfDue(retry bool) {
 
 // maintain handles an itemSnapshot for a DiskStateMachine.
 func (st *store) maintain(it *item) {
+	if st.a.Replay.Running() { // only a lack of memory forces a commit
+		st.commitIfDue(true)
+		return
+	}
 	wanted := (it.asked || st.a.snapshots.Wanted()) && !st.a.snapshots.Busy()
 	needed := st.a.snapshots.TakeExpedited() || wanted || it.vacate
 	if !needed && !st.a.snapshots.CommitOverdue() {

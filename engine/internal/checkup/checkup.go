@@ -3,6 +3,7 @@
 package checkup
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"sync"
@@ -54,6 +55,7 @@ func (c *Checkup) Report() *health.Report {
 		})
 	}
 	verdict := doubt.Intact
+	states := make([]<-chan health.Group, len(c.Node.Groups))
 	for i, g := range c.Node.Groups {
 		of := &r.Groups[i]
 		p := g.Loop.Members()
@@ -69,18 +71,18 @@ func (c *Checkup) Report() *health.Report {
 		if g.Store != nil { // so that the report does not call a node ready whose files were just deleted
 			g.Applier.Scrubber.Scrub(g.Store.Missing, false)
 		}
-		wait.Add(1)
-		g.Applier.Status.ReadState(func(st *apply.State, busy string) {
-			defer wait.Done()
-			of.Busy = busy
-			if st != nil && !c.Node.IsAuxiliary() {
-				wait.Add(1)
-				g.Applier.Hashes.Samples(func(samples []health.Sample) {
-					of.Samples = samples
-					wait.Done()
-				})
-			}
-		})
+		if d := g.Applier.Hashes.Dispute(); d.Refuses() {
+			r.Diverged = d.Why
+		}
+		states[i] = c.sample(g)
+	}
+	hashing, cancel := c.Node.Within(hashTimeout)
+	defer cancel()
+	for i, state := range states {
+		s := latest(hashing, state)
+		r.Groups[i].Busy = s.Busy
+		r.Groups[i].Samples = s.Samples
+		r.Groups[i].Large = s.Large
 	}
 	wait.Wait()
 	r.Verdict = verdict.String()
@@ -104,6 +106,46 @@ func (c *Checkup) Report() *health.Report {
 	r.Build = c.Admission.BuildReport()
 	r.Dialer = c.Admission.Dialer()
 	return r
+}
+
+// hashTimeout is how long a health report waits for the hash of a large state.
+const hashTimeout = time.Second
+
+// sample asks for a group's hashes. The channel gets a description of the state machine, then one with the samples if there
+// will be any, and is closed.
+func (c *Checkup) sample(g *duty.Group) <-chan health.Group {
+	states := make(chan health.Group, 2)
+	g.Applier.Status.ReadState(func(st *apply.State, busy string) {
+		if st == nil || c.Node.IsAuxiliary() {
+			states <- health.Group{Busy: busy}
+			close(states)
+			return
+		}
+		large := g.Applier.Hashes.Large()
+		states <- health.Group{Large: large}
+		g.Applier.Hashes.Samples(true, func(samples []health.Sample) {
+			states <- health.Group{Large: large, Samples: samples}
+			close(states)
+		})
+	})
+	return states
+}
+
+// latest returns the last value from a channel of sample. It gives up on the hash of a large state when ctx ends.
+func latest(ctx context.Context, states <-chan health.Group) health.Group {
+	s := <-states
+	var timeout <-chan struct{}
+	if s.Large && len(states) == 0 {
+		timeout = ctx.Done()
+	}
+	select {
+	case sampled, ok := <-states:
+		if ok {
+			return sampled
+		}
+	case <-timeout:
+	}
+	return s
 }
 
 // addQuorums adds the group's configurations, and the result of a removal that is not chosen yet. An addition that is not

@@ -256,7 +256,7 @@ func (s *Session) settle(b *block, err error) {
 	case errors.Is(err, api.ErrSessionGone):
 		s.id = 0
 		s.fail(b, err)
-	case errors.Is(err, api.ErrInvalid) || errors.Is(err, api.ErrTooLarge):
+	case errors.Is(err, api.ErrInvalid), errors.Is(err, api.ErrTooLarge), errors.Is(err, api.ErrDiverged):
 		if s.fail(b, err); len(b.calls) == 0 {
 			s.failQueued(err)
 		}

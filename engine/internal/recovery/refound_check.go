@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"hash/maphash"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -17,9 +19,14 @@ import (
 // same cluster, and whether any of them may have lost votes. Running nodes make the same checks in the identity
 // handshake.
 
-// checkOneCluster returns an error unless the directories belong to different nodes of one cluster.
+// checkOneCluster returns an error unless the directories belong to different nodes of one cluster, and no state is
+// known to differ from the others.
 func (p *refounding) checkOneCluster() error {
 	for i, a := range p.dirs {
+		if _, err := os.Stat(filepath.Join(a.dir, OutvotedFile)); err == nil && len(p.dirs) > 1 {
+			return fmt.Errorf("engine: the node of %s was stopped because a majority had another state: leave that "+
+				"directory out, or pass only it if its state is the right one", a.dir)
+		}
 		for _, b := range p.dirs[i+1:] {
 			if why := a.differsFrom(b); why != "" {
 				return errDifferentClusters(a, b, why)

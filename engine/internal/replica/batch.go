@@ -5,6 +5,7 @@ import (
 
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
@@ -93,11 +94,21 @@ func (l *Loop) batchDue() bool {
 // admit gives the proposer a client's block, which arrived at the given time, or rejects it.
 func (l *Loop) admit(item batching.Item[api.Completion], arrived int64) {
 	status := l.notLeading()
+	var dispute *apply.Dispute
+	if l.leading() && item.Block.Count() > 0 { // the repair may need directives
+		dispute = l.applier.Hashes.Dispute()
+	}
 	switch refusal := l.host.Refusal(item.Frame.Len()); {
 	case refusal != wire.StatusOK && (l.leading() || l.core.Status().Leader == 0):
 		// The log cannot be written, for example because the disk is full, so reject the new block. A leader keeps the
 		// blocks that it has already queued, and steps down if the problem lasts too long.
 		status = refusal
+	case dispute.Waits():
+		status = wire.StatusBusy
+	case dispute.Refuses():
+		item.Frame.Release()
+		l.requests.RefuseDiverged(item.Waiter, dispute.Why)
+		return
 	case l.leading() && l.logFull.why != "":
 		item.Frame.Release()
 		l.requests.RefuseLogFull(item.Waiter, l.logFull.why)

@@ -4,14 +4,10 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/remedy"
 )
-
-// ErrDiverged stops a node that disagrees with other members about a chosen value. The usual cause is a fault that the
-// engine cannot tolerate, such as a member that voted from an outdated copy of its data directory (see
-// docs/reference/faults.md).
-var ErrDiverged = remedy.NewSentinel(remedy.Diverged, "the members' logs have diverged")
 
 // Step runs one iteration, with a tick if timer is set and a tick is due. If the core finds that the logs have diverged,
 // Step fails the node and returns false. The output of that iteration is not dispatched, and the loop must shut down.
@@ -32,7 +28,7 @@ func (l *Loop) Step(timer bool) (ok bool) {
 			}
 			l.diverged = true
 			Discard(l.core.Output())
-			l.host.Fail(fmt.Errorf("engine: group %d: %w: %s%s", l.c.Group, ErrDiverged, d.Reason, advice))
+			l.host.Fail(fmt.Errorf("engine: group %d: %w: their logs differ: %s%s", l.c.Group, api.ErrDiverged, d.Reason, advice))
 		}
 	}()
 	l.Iterate(timer && l.TickDue())

@@ -199,7 +199,7 @@ func (q *queryBlock) Gone(i int) bool {
 
 // Answered implements Answerer.
 func (q *queryBlock) Answered(a *wire.Answer, addr string) {
-	if q.Barrier() && a.Status == wire.StatusOK {
+	if q.Barrier() && a.Status == wire.StatusOK && len(q.causes) == 0 {
 		for i, done := range q.dones {
 			q.result = api.CommandResult{Slot: a.Slot, Epoch: a.Epoch, Index: i}
 			done.CommandDone(&q.result)

@@ -94,8 +94,18 @@ func (t *Tracker) Refuse(c api.Completion, s wire.Status) {
 // RefuseLogFull rejects a block because the log is full. The client sees ErrLogFull with the given reason.
 func (t *Tracker) RefuseLogFull(c api.Completion, why string) {
 	t.Count.Busy.Inc()
+	t.explain(c, 0, why)
+}
+
+// RefuseDiverged rejects a block because no majority has the same state. The client sees ErrDiverged with the given reason.
+func (t *Tracker) RefuseDiverged(c api.Completion, why string) {
+	t.explain(c, wire.RefusedDiverged, why)
+}
+
+func (t *Tracker) explain(c api.Completion, index uint32, why string) {
 	r := api.Result{}
 	r.Status, r.Epoch = wire.StatusBusy, t.host.Epoch()
+	r.Index = index
 	r.Count, r.Results = 1, []byte(why[:min(len(why), refusalBytesMax)])
 	c.Complete(&r)
 }

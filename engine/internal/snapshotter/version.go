@@ -22,6 +22,17 @@ func (k *Keeper) VersionRose(s wire.Slot) {
 // VersionFrom notes that the slots up to s may belong to an earlier version or build. Only the applier may call it.
 func (k *Keeper) VersionFrom(s wire.Slot) { k.versionFrom.Store(uint64(s)) }
 
+// SupplyFrom makes an empty peer get a snapshot of slot s or a later one, which must be applied, instead of the log.
+func (k *Keeper) SupplyFrom(s wire.Slot) {
+	if uint64(s) <= k.versionFrom.Load() {
+		return
+	}
+	if k.store == nil { // a store writes one for each transfer
+		k.versionRose.Store(uint64(s))
+	}
+	k.versionFrom.Store(uint64(s))
+}
+
 // VersionUnsaved reports whether a restart would execute slots of an earlier version.
 func (k *Keeper) VersionUnsaved() bool { return k.versionRose.Load() > uint64(k.Durable()) }
 

@@ -9,7 +9,15 @@ import (
 )
 
 // Sample is a replica's state hash after a slot.
-type Sample = wire.Hash
+type Sample struct {
+	Slot wire.Slot `json:"slot"`
+	Hash uint64    `json:"hash"`
+	// Results is set if the hash covers only the results. The two kinds cannot be compared. In a list, only the last
+	// sample says which kind the list has.
+	Results bool `json:"results,omitempty"`
+	// Log is the log checksum up to the slot. It stays on the node that took the sample.
+	Log uint32 `json:"-"`
+}
 
 // samplesMax limits the state hashes kept per group, so that the Report of a node with 4,096 groups fits in
 // wire.ControlBytesMax.
@@ -58,11 +66,22 @@ func (s *Sampler) record(x Sample) {
 
 func ofResults(samples []Sample) bool { return samples[len(samples)-1].Results }
 
+// At returns the sample of a slot, with its kind, if the list has one.
+func At(samples []Sample, slot wire.Slot) (Sample, bool) {
+	i := slices.IndexFunc(samples, func(x Sample) bool { return x.Slot == slot })
+	if i < 0 {
+		return Sample{}, false
+	}
+	x := samples[i]
+	x.Results = ofResults(samples)
+	return x, true
+}
+
 // Differ compares two replicas' samples at the last slot that both have. slot is 0 if there is none.
 func Differ(a, b []Sample) (slot wire.Slot, differ bool) {
 	for _, x := range slices.Backward(a) {
-		if i := slices.IndexFunc(b, func(y Sample) bool { return y.Slot == x.Slot }); i >= 0 && ofResults(a) == ofResults(b) {
-			return x.Slot, b[i].Hash != x.Hash
+		if y, ok := At(b, x.Slot); ok && y.Results == ofResults(a) {
+			return x.Slot, y.Hash != x.Hash
 		}
 	}
 	return 0, false

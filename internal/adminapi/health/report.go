@@ -11,6 +11,8 @@ const Op = "health"
 type Report struct {
 	Run      uint64 `json:"run"`                 // distinguishes two processes that use the same node ID
 	NotReady string `json:"not_ready,omitempty"` // the error from Node.Ready
+	// Diverged says why a group refuses requests while no majority has the same state, and what to do about it.
+	Diverged string `json:"diverged,omitempty"`
 	// Waits says why the node is waiting for its peers before it starts, and what to do about it.
 	Waits  string  `json:"waits,omitempty"`
 	Links  []Link  `json:"links"`  // one for each other member and read replica
@@ -147,4 +149,6 @@ type Group struct {
 	// Samples holds recent state hashes, oldest first. The last one is the hash of the current state. Samples is empty
 	// if the state machine is busy. Without an engine.Hasher they are hashes of the results, which need level 2.
 	Samples []Sample `json:"samples,omitempty"`
+	// Large reports that the typed state takes so long to hash that the samples may be late, or share no slot with a peer's.
+	Large bool `json:"large,omitempty"`
 }

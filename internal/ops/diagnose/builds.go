@@ -30,7 +30,7 @@ func (s *Status) buildFindings() (all []Finding) {
 	if f, migrates := s.dropFinding(); migrates {
 		all = append(all, f)
 	}
-	// If a state is too large to wait for its hash, divergenceFindings has compared only the results.
+	// divergenceFindings misses a node that has stopped, and a state that takes too long to hash.
 	if diverged != nil && s.divergenceFindings() == nil {
 		all = append(all, Finding{What: admin.NodeList(diverged) + " found a peer with another state at the last comparison",
 			Do: "their logs name the group and the peer. Run the same deterministic build on all nodes, and discard the " +

@@ -166,7 +166,7 @@ func (s *Status) readinessFindings(known []Finding) (all []Finding) {
 		case m.report == nil || s.Leader == 0 || concerns(known, m.Node):
 		case busyGroup(&m) != "":
 			add(busyRemedy, "has not returned from %s for a second or more", busyGroup(&m))
-		case m.report.NotReady != "":
+		case m.report.NotReady != "" && (m.report.Diverged == "" || s.noMajority() == ""): // see divergenceFindings
 			add("leave it running, and check again. If it makes no progress, see its log", "is not ready: %s",
 				m.report.NotReady)
 		}

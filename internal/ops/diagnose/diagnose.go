@@ -206,7 +206,7 @@ func diagnose(found *admin.Found, seen *inspection, id wire.ClusterID, tls strin
 	s.Repairs = s.repairs()
 	s.State = StateOK
 	switch {
-	case leader == 0 || s.refuses() || s.Groups != nil && len(s.Groups.Leaderless) > 0:
+	case leader == 0, s.refuses(), s.noMajority() != "", s.Groups != nil && len(s.Groups.Leaderless) > 0:
 		s.State = StateNoWrites
 	case len(s.Attention) > 0:
 		s.State = StateAttention

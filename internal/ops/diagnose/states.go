@@ -52,7 +52,20 @@ func (s *Status) divergenceFindings() (all []Finding) {
 		}
 		all = append(all, f)
 	}
+	if why := s.noMajority(); why != "" && all == nil {
+		return []Finding{{What: "the states have diverged", Do: why}}
+	}
 	return all
+}
+
+// noMajority returns a voter's reason for refusing requests because the replicas differ, or "" if no voter does.
+func (s *Status) noMajority() string {
+	for _, m := range s.Members {
+		if m.report != nil && m.report.Diverged != "" {
+			return m.report.Diverged
+		}
+	}
+	return ""
 }
 
 // minorityRemedy returns the advice for node odd, whose state differs from that of the given majority.
@@ -121,13 +134,17 @@ func (s *Status) uncomparedFindings(known []Finding) (all []Finding) {
 		}
 	}
 	older := slices.ContainsFunc(nodes, func(m Member) bool { return m.report == nil })
-	var noHash, noSlot []wire.NodeID
+	var noHash, noSlot, slow []wire.NodeID
 	for _, m := range nodes {
+		hashless := slices.ContainsFunc(s.seen.states, func(c health.Comparison) bool { return !c.Has(m.Node) })
+		large := m.report != nil && slices.ContainsFunc(m.report.Groups, func(g health.Group) bool { return g.Large })
 		switch {
-		case concerns(known, m.Node):
-		case slices.ContainsFunc(s.seen.states, func(c health.Comparison) bool { return !c.Has(m.Node) }):
+		case concerns(known, m.Node), !hashless && groups[m.Node] == nil:
+		case large:
+			slow = append(slow, m.Node)
+			s.unsettled = true
+		case hashless:
 			noHash = append(noHash, m.Node)
-		case groups[m.Node] == nil:
 		case older:
 			noSlot, s.unsettled = append(noSlot, m.Node), true
 		default:
@@ -139,6 +156,10 @@ func (s *Status) uncomparedFindings(known []Finding) (all []Finding) {
 	if noHash != nil {
 		s.Unchecked = append(s.Unchecked, "the state of "+admin.NodeList(noHash)+", because it reports no hash in some group: "+
 			"without an engine.Hasher, the hash starts with the first command at level 2")
+	}
+	if slow != nil {
+		s.Unchecked = append(s.Unchecked, "the state of "+admin.NodeList(slow)+", because it takes too long to hash: the "+
+			"nodes finish the comparison by themselves, and stop serving if they differ")
 	}
 	if noSlot != nil {
 		s.Unchecked = append(s.Unchecked, "the state of "+admin.NodeList(noSlot)+", because an older build can be compared "+
