@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -77,6 +78,67 @@ func TestAdviceUnderSupervisor(t *testing.T) {
 		follow(c, 1, alone, "PAXBENCH_ACCEPT_TORN_TAIL=true", acceptTornWarning)
 		c.waitLeader()
 	})
+}
+
+// TestTornWriteBesideDeadMember cuts the power of three nodes, of which one stays dead. The others must wait for it, status
+// and their logs must name the command that ends the wait, and that command must bring the cluster back with its data.
+func TestTornWriteBesideDeadMember(t *testing.T) {
+	testlong.Slow(t)
+	t.Parallel()
+	const command, risk = "paxbench serve --accept-torn-tail", "can then be lost"
+	auto := []string{"--start", "auto"}
+	c := founders(t, 3, 3)
+	for id := range c.addrs {
+		c.start(id, auto...)
+	}
+	c.waitHealthy()
+	l := c.load()
+	l.goesOn(t)
+	for id := range c.addrs {
+		c.kill(id)
+	}
+	survivors := []wire.NodeID{1, 2}
+	for _, id := range survivors {
+		tearLastWrite(t, c.dirs[id])
+		c.start(id, auto...)
+	}
+	for _, id := range survivors {
+		for _, want := range []string{command, risk, "the votes of nodes [3]"} {
+			c.servers[id].awaitLog(t, want)
+		}
+	}
+	code, out, errs := c.admin("status")
+	said := strings.Join(strings.Fields(out+errs), " ")
+	if code == exitOK || !strings.Contains(said, command) || !strings.Contains(said, risk) {
+		t.Fatalf("status exits with %d:\n%s%s", code, out, errs)
+	}
+	for _, id := range survivors {
+		c.servers[id].end(t)
+		c.start(id, append(auto, "--accept-torn-tail")...)
+	}
+	l.goesOn(t)
+	l.goesOn(t) // enough writes for audit
+	c.audit(l, survivors...)
+}
+
+// tearLastWrite removes the marker that ends the log of a killed node, as a power loss during the last write can.
+func tearLastWrite(t *testing.T, dir string) {
+	t.Helper()
+	log, err := wal.Inspect(filepath.Join(dir, "wal"), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f, err := os.OpenFile(log.Verdict.File, os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if _, err := f.WriteAt(make([]byte, 512), log.Verdict.Offset); err != nil {
+		t.Fatal(err)
+	}
+	if log, err = wal.Inspect(filepath.Join(dir, "wal"), nil); err != nil || !log.Verdict.Unfinished {
+		t.Fatalf("the write does not look unfinished: %+v, %v", log.Verdict, err)
+	}
 }
 
 // TestGrownClusterTornLog corrupts the last log record of node 1 in a cluster that was bootstrapped with only that node

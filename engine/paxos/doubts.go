@@ -34,6 +34,14 @@ func (d *doubts) tornTail() bool { return d.verdict.BestEffort() }
 // unsynced reports whether a reboot under relaxed fsync explains why the log lacks records.
 func (d *doubts) unsynced() bool { return d.tornTail() && d.evidence.Has(doubt.SawReboot) }
 
+// onlyUnfinished reports whether the log lacks nothing but its last write.
+func (d *doubts) onlyUnfinished() bool {
+	return d.verdict == doubt.Unfinished && !d.evidence.Has(doubt.SawReboot|doubt.SawMove)
+}
+
+// onCopy reports whether the log is a copy, or no better than one.
+func (d *doubts) onCopy() bool { return d.evidence.Has(doubt.SawMove | doubt.SawCopy) }
+
 // lostVotes reports whether this replica is recovering from more than an unfinished write.
 func (rc *recovery) lostVotes() bool { return rc.state.on() && !rc.state.tornTail() }
 

@@ -83,10 +83,10 @@ func TestRecoveringNodeForgetsLeader(t *testing.T) {
 	}
 }
 
-// TestDeadlineIsNotPutOff lets two of three nodes return from a power loss, of which one reaches its deadline first. Its
-// second reply must not make the other one wait another ten election timeouts (docs/reference/faults.md F12).
+// TestDeadlineIsNotPutOff lets two of three nodes return from a reboot, of which one reaches its deadline first. Its
+// second reply must not make the other one wait another ten election timeouts.
 func TestDeadlineIsNotPutOff(t *testing.T) {
-	c := played(t, "cluster nodes=3; crash node=1; crash node=2; crash node=3; torn node=1; torn node=2; "+
+	c := played(t, "cluster nodes=3; crash node=1; crash node=2; crash node=3; torn node=1 reboot; torn node=2 reboot; "+
 		"restart node=1; restart node=2; run ticks=2; tick node=1 count=100; run ticks=305").c
 	if why := c.node(2).r.Status().Suspect; why != "" {
 		t.Errorf("node 2 still recovers: %s", why)

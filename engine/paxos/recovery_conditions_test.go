@@ -303,11 +303,14 @@ func TestDeadlineNeedsAQuorum(t *testing.T) {
 		replied  []wire.NodeID
 		want     bool
 	}{
-		{"", doubt.SawUnfinished, []wire.NodeID{2, 3}, true},
-		{"", doubt.SawUnfinished, []wire.NodeID{2}, false},
+		{"", doubt.SawReboot, []wire.NodeID{2, 3}, true},
+		{"", doubt.SawMove, []wire.NodeID{2, 3}, true},
+		{"", doubt.SawReboot, []wire.NodeID{2}, false},
+		{"", doubt.SawUnfinished, []wire.NodeID{2, 3, 4}, false},
+		{"", doubt.SawUnfinished | doubt.SawReboot, []wire.NodeID{2, 3, 4}, false},
 		{"", doubt.SawCopy, []wire.NodeID{2, 3, 4}, false},
-		{" p1=4 p2=2", doubt.SawUnfinished, []wire.NodeID{2}, true},
-		{" p1=2 p2=4", doubt.SawUnfinished, []wire.NodeID{2}, true},
+		{" p1=4 p2=2", doubt.SawReboot, []wire.NodeID{2}, true},
+		{" p1=2 p2=4", doubt.SawReboot, []wire.NodeID{2}, true},
 	} {
 		r, rc := requesting(t, "nodes=5"+c.quorums, 1, c.evidence)
 		markReplied(r, c.replied...)

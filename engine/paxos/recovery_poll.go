@@ -1,7 +1,6 @@
 package paxos
 
 import (
-	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -131,12 +130,12 @@ func (rc *recovery) couldFinish() bool {
 func (rc *recovery) enoughAtBestEffort(answering, intact nodeSet) bool {
 	switch voters := rc.members.voters; {
 	case !voters.has(rc.self):
-		isCopy := rc.state.verdict >= doubt.Moved // it may date from before a promotion
-		return !isCopy || rc.members.removed || intact|rc.notAhead(answering) != 0
+		// A copy may date from before a promotion.
+		return !rc.state.onCopy() || rc.members.removed || intact|rc.notAhead(answering) != 0
 	case voters.without(rc.self)&^answering == 0:
 		return true
 	}
-	return rc.state.verdict != doubt.Copied && rc.formsQuorumWith(answering)
+	return rc.state.verdict.HasDeadline() && rc.formsQuorumWith(answering)
 }
 
 // notAhead returns those of the given peers that know no more chosen slots than this replica.

@@ -35,10 +35,11 @@ type State struct {
 func (s *State) Suspect(why string) { s.doubts.add(doubt.SawDamage.If(why != ""), why) }
 
 // TornTail is like Suspect, for a log that has lost only what looks like an unfinished write. The replica can then also
-// recover without a recovery quorum, once every member has replied or a few election timeouts have passed.
+// recover without a recovery quorum, once every voter has replied.
 func (s *State) TornTail(why string) { s.doubts.add(doubt.SawUnfinished, why) }
 
-// Moved is like TornTail, for a copy of a stopped replica's log. The caller must check that the replica has not run since.
+// Moved is like TornTail, for a copy of a stopped replica's log. After a few election timeouts, the replies of a quorum are
+// enough. The caller must check that the replica has not run since.
 func (s *State) Moved(why string) { s.doubts.add(doubt.SawMove, why) }
 
 // Copied is like Moved, for a copy that may lack everything that the replica has written since. Without a recovery quorum,

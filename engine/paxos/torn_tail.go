@@ -1,6 +1,8 @@
 package paxos
 
 import (
+	"fmt"
+
 	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
@@ -12,12 +14,15 @@ import (
 // Such a replica recovers like any other if it can (vote_recovery.go). But after a power loss, too many nodes may be
 // recovering, and some clusters never have a recovery quorum. So the replica also accepts best-effort replies, from peers
 // that may not answer an ordinary request. It adopts what they have reported and votes again once every other voter has
-// replied in one way or the other. After tornTailWait, the replies of a quorum are enough, counting its own vote. A copy of
-// a log that was in use may lack any number of votes, so it has no such deadline.
+// replied in one way or the other.
 //
 // If the write really was unfinished, the replica has lost nothing that it had acknowledged. Adopting more is then safe:
 // a higher promise only refuses more, and an adopted vote completes no quorum. If the disk has erased an acknowledged
-// write instead, the replica gets the vote back from any voter that has it and replies in time.
+// write instead, any one voter may hold the only other copy. So the replica waits for all of them, however long that takes,
+// and only an operator can end the wait (State.Vouch). The same goes for a copy of a log that was in use.
+//
+// Two cases have a deadline: a copy of a stopped replica's log, which shows no sign of a loss, and a reboot under relaxed
+// fsync, whose risk the user has chosen. After tornTailWait, the replies of a quorum are enough, counting the replica itself.
 //
 // Evidence that acknowledged records are lost makes it an ordinary recovery. That evidence can come from Replica.Doubt, or
 // from the startup check and the poll, which therefore come first: a peer forgets its evidence at our request.
@@ -67,16 +72,50 @@ func (rc *recovery) skipsTrimmed(m *wire.Message) bool {
 	return (rc.aux.self || i >= 0 && rc.aux.nodes.has(i)) && m.Slot <= rc.learner.trimmed && isBestEffort(m)
 }
 
+// lacksLog reports whether the best-effort reply m shows that its sender has no log to report from. That voter may only have
+// started without its volume, which may hold the write that this replica has discarded, so the reply does not count. A
+// voter that has merely torn its first promise accepts every reply itself, and so recovers first.
+func (rc *recovery) lacksLog(m *wire.Message, from int) bool {
+	if rc.state.verdict != doubt.Unfinished || rc.aux.nodes.has(from) { // an auxiliary may never have promised
+		return false
+	}
+	return m.Ballot == 0 && rc.acceptor.highestPromise() != 0
+}
+
+// checkAbsent emits EventCannotHeal once if a replica that has discarded a write has waited for tornTailWait.
+func (rc *recovery) checkAbsent() {
+	if rc.state.verdict != doubt.Unfinished || rc.state.stuck || !rc.timedOut(rc.state.lastReply) {
+		return
+	}
+	absent := rc.awaited()
+	if rc.polling() {
+		answering, _ := rc.polled()
+		absent &^= answering
+	}
+	var ids []wire.NodeID
+	for i, id := range rc.nodes {
+		if absent.has(i) {
+			ids = append(ids, id)
+		}
+	}
+	if len(ids) > 0 {
+		rc.state.stuck = true
+		rc.event(Event{Kind: EventCannotHeal,
+			Reason: fmt.Sprintf("it has discarded its last write, and has yet to get the votes of nodes %v", ids)})
+	}
+}
+
 // awaited returns the voters that a replica with a torn tail has yet to hear from.
 func (rc *recovery) awaited() nodeSet { return rc.members.voters.without(rc.self) &^ rc.replied() }
 
 // needsNoReply reports whether a replica with a torn tail has no votes to lose. One that runs on a copy may have become a
 // voter since the copy was made. Once peers know of an attempt, it must end with that attempt's number.
 func (rc *recovery) needsNoReply() bool {
-	return rc.state.verdict == doubt.Unfinished && rc.state.attempt == 0 && !rc.members.voters.has(rc.self)
+	return rc.state.onlyUnfinished() && rc.state.attempt == 0 && !rc.members.voters.has(rc.self)
 }
 
-// tornTailWait is how long a replica with a torn tail waits for further replies, in election timeouts.
+// tornTailWait is how long a replica waits for further replies, in election timeouts. It then goes on if its verdict has a
+// deadline, and otherwise reports the absent voters.
 const tornTailWait = 10
 
 // waitedEnough reports whether a replica with a torn tail may vote without a recovery quorum.
@@ -84,7 +123,7 @@ func (rc *recovery) waitedEnough() bool {
 	switch ms := rc.members; {
 	case !rc.state.tornTail():
 		return false
-	case !ms.voters.has(rc.self) && (rc.state.verdict == doubt.Unfinished || ms.removed):
+	case !ms.voters.has(rc.self) && (rc.state.onlyUnfinished() || ms.removed):
 		return true
 	case (ms.voters | ms.replicas).has(rc.self):
 		return rc.awaited() == 0 || rc.pastDeadline()
@@ -96,13 +135,13 @@ func (rc *recovery) waitedEnough() bool {
 		return true
 	}
 	noLeader := i < 0 || rc.timedOut(rc.peers[i].heard)
-	return rc.state.verdict == doubt.Rebooted && noLeader && rc.timedOut(rc.state.lastReply)
+	return !rc.state.onCopy() && noLeader && rc.timedOut(rc.state.lastReply)
 }
 
 // pastDeadline reports whether the replica gives up on the voters that have not replied. A quorum must have stored its new
 // incarnation all the same, so that a later recovery picks a higher one.
 func (rc *recovery) pastDeadline() bool {
-	return rc.state.verdict != doubt.Copied && rc.timedOut(rc.state.lastReply) && rc.formsQuorumWith(rc.replied())
+	return rc.state.verdict.HasDeadline() && rc.timedOut(rc.state.lastReply) && rc.formsQuorumWith(rc.replied())
 }
 
 // formsQuorumWith reports whether this replica and the given peers form a quorum of either phase.

@@ -243,6 +243,9 @@ func (rc *recovery) tick() {
 	if rc.learner.chosen > 0 && rc.state.lsn == 0 { // a node without data knows neither the members nor the level
 		rc.checkStuck()
 	}
+	if rc.state.lsn == 0 {
+		rc.checkAbsent()
+	}
 }
 
 // askAgain repeats the requests that have had no reply in time. It sends none while the first ones wait for the disk,
@@ -399,6 +402,9 @@ func (rc *recovery) onHealReply(m *wire.Message, from int) {
 	p, bestEffort := &rc.promises.parts[from], isBestEffort(m)
 	if rc.state.attempt == 0 || rc.state.lsn != 0 || incarnationOf(m, rc.c.Self) != rc.state.attempt ||
 		bestEffort && !rc.state.tornTail() || !bestEffort && !rc.incarnations.isCurrent(m, from) {
+		return
+	}
+	if bestEffort && rc.lacksLog(m, from) {
 		return
 	}
 	replaces := !bestEffort && p.complete && rc.state.bestEffort.has(from)

@@ -232,7 +232,8 @@ func (w *world) checkProgress(property string, timeouts int) {
 		}
 		if w.counts["unfinished writes discarded"] > tornTails && restarts < len(w.procs) {
 			restarts++
-			continue // a fault that was armed earlier has restarted a node, which waits for absent members again
+			w.awaitRecovery() // a fault that was armed earlier has restarted a node, which waits for absent members again
+			continue
 		}
 		for i, o := range w.oracles {
 			// The quorum may need a node that replays its log, with a read of the disk for each slot.

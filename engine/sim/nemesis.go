@@ -66,7 +66,7 @@ var faults = []fault{
 	{"emptied directory", 1, (*nemesis).tryEmptyDir},
 	{"damaged log", 1, (*nemesis).tryDamagedLog},
 	{"damaged snapshot", 2, (*nemesis).tryDamagedSnapshot},
-	{"damaged end of the log", 3, (*nemesis).damageLogTail},
+	{"damaged end of the log", 3, (*nemesis).loseLogTail},
 	{"directory gone", 1, (*nemesis).wipeDir},
 	{"decayed sector", 3, (*nemesis).damageLiveDisk},
 }

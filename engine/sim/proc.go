@@ -13,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos/lease"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -218,6 +219,7 @@ func (p *proc) start(bootstrap bool) {
 	}
 	p.checkTail(d.Verdict())
 	st := p.reps[0].d.Status()
+	p.lossState.discarded = hidden.In(p.reps[0].d).Verdict() == doubt.Unfinished.String()
 	damaged := st.Suspect != "" && !st.TornTail
 	if damaged && p.lossState.garbled && !p.lossState.mayLackData() { // a start that crashed may have cut the tail off
 		p.lossState.tornByPower = true

@@ -45,6 +45,7 @@ type lossState struct {
 
 	tornByPower bool // a power loss has left the last write looking damaged, and the node has not recovered since
 	tornTail    bool // the node is recovering only from an unfinished write
+	discarded   bool // the process has started with the verdict doubt.Unfinished, and so waits for every voter
 	// Since the node last started, it has lost power, and that may have left garbage in a sector, which counts as damage.
 	lostPower, garbled bool
 }
@@ -58,6 +59,15 @@ func (s *lossState) unawareIn(g wire.GroupID) bool {
 // mayLackData reports whether the node's disk may lack something that it once held.
 func (s *lossState) mayLackData() bool { return s.lostData || s.doomed || s.outdated }
 
+// loseLogTail damages or erases the last write of a node's log.
+func (n *nemesis) loseLogTail(p *proc) {
+	if p.history.votes%2 == 0 {
+		n.damageLogTail(p)
+	} else {
+		n.eraseLastWrite(p)
+	}
+}
+
 // damageLogTail damages the last record of a node's log, whether or not the record was acknowledged. It does nothing if
 // one more damaged node would be more than the cluster can recover from.
 func (n *nemesis) damageLogTail(p *proc) {
@@ -66,13 +76,8 @@ func (n *nemesis) damageLogTail(p *proc) {
 	}
 	p.crash(false)
 	defer p.restartLater()
-	var last wal.Entry
-	length := 0
-	rep, err := wal.InspectFS(p.disk.mem, p.disk.wal, func(e *wal.Entry) error {
-		last, length = *e, e.Record.Frame.Len()
-		return nil
-	})
-	if err != nil || rep.Verdict.Torn || rep.Segments[len(rep.Segments)-1].Groups < 2 {
+	last, length, ok := p.lastRecord()
+	if !ok {
 		return
 	}
 	name := filepath.Join(p.disk.wal, filepath.Base(last.File))
@@ -80,7 +85,7 @@ func (n *nemesis) damageLogTail(p *proc) {
 	flip := func(b []byte) []byte { b[at] ^= 1 << bit; return b }
 	image := p.disk.mem.Clone()
 	image.Corrupt(name, flip)
-	if rep, err = wal.InspectFS(image, p.disk.wal, nil); err != nil {
+	if rep, err := wal.InspectFS(image, p.disk.wal, nil); err != nil {
 		// The damaged write also recorded that an old log segment, since deleted, was obsolete. Without that record the
 		// segment seems to be missing, and the node would never start again. Skip the fault.
 		n.w.counts["logs damaged at the end refused"]++
@@ -91,6 +96,46 @@ func (n *nemesis) damageLogTail(p *proc) {
 	p.disk.mem.Corrupt(name, flip)
 	p.markDataLoss()
 	n.w.injected("logs damaged at the end")
+}
+
+// eraseLastWrite erases the end of a node's log, so that a write that may have been acknowledged looks unfinished. It then
+// keeps the node's peers away for longer than any deadline, because one of them may hold the only other copy.
+func (n *nemesis) eraseLastWrite(p *proc) {
+	if n.w.relaxed() || n.cannotLoseData(p) {
+		return
+	}
+	p.crash(false)
+	defer p.restartLater()
+	last, length, ok := p.lastRecord()
+	if !ok {
+		return
+	}
+	name := filepath.Join(p.disk.wal, filepath.Base(last.File))
+	erase := func(b []byte) []byte {
+		sector := (last.Offset + int64(length) - 1) &^ (vfs.SectorSize - 1)
+		clear(b[sector:min(sector+2*vfs.SectorSize, int64(len(b)))]) // with the end marker
+		return b
+	}
+	image := p.disk.mem.Clone()
+	image.Corrupt(name, erase)
+	if !p.hasUnfinishedWrite(image) {
+		return
+	}
+	p.disk.mem.Corrupt(name, erase)
+	p.markDataLoss()
+	n.w.injected("logs damaged at the end")
+	n.w.counts["last writes erased"]++
+	n.accompany(p)
+}
+
+// lastRecord returns the last record in the log of a stopped node. ok is false unless the log ends cleanly, with a write
+// that is not the first of its segment.
+func (p *proc) lastRecord() (last wal.Entry, length int, ok bool) {
+	rep, err := wal.InspectFS(p.disk.mem, p.disk.wal, func(e *wal.Entry) error {
+		last, length = *e, e.Record.Frame.Len()
+		return nil
+	})
+	return last, length, err == nil && !rep.Verdict.Torn && rep.Segments[len(rep.Segments)-1].Groups >= 2
 }
 
 // hasDamage reports whether the node has lost acknowledged records, or would refuse to start or need recovery if it

@@ -206,6 +206,8 @@ func (p *proc) holds(c remedy.Condition) bool {
 		return !tornByPower
 	case remedy.CopyCurrent:
 		return p.disk.moved && !p.lossState.lostData
+	case remedy.PeerLost:
+		return !p.lossState.lostData && p.uptime() > p.w.tornTailWait() && p.missesPeer()
 	case remedy.MembersChanged:
 		return p.w.votersChanged
 	case remedy.OtherVoters:
@@ -217,6 +219,13 @@ func (p *proc) holds(c remedy.Condition) bool {
 		return p.w.nemesis.over && !p.mayRecover() // which saves simulating the minute
 	}
 	return false
+}
+
+// missesPeer reports whether another node, or its data, is gone for good. Without that, a power loss must need no operator.
+func (p *proc) missesPeer() bool {
+	return slices.ContainsFunc(p.w.procs, func(q *proc) bool {
+		return q != p && (q.lost || q.staysDown || q.lossState.mayLackData())
+	})
 }
 
 // take performs an action of r, and reports whether that was possible. The operator has no backups.
@@ -237,6 +246,9 @@ func (p *proc) take(a remedy.Action, r remedy.Remedy) bool {
 		p.rejoin = true
 	case remedy.DropAcceptTornTail:
 		p.acceptTorn = false
+	case remedy.GiveUpWrite:
+		w.counts["discarded writes given up"]++
+		return p.take(remedy.AcceptTornTail, r)
 	case remedy.AcceptTornTail:
 		w.counts["torn tails accepted by an operator"]++
 		p.acceptTorn = true
@@ -290,8 +302,8 @@ func (p *proc) removeHome() bool {
 	return true
 }
 
-// connectMembers repairs the links that are still down after the fault phase, if the recovering node needs them. After an
-// unfinished write, it needs only a quorum.
+// connectMembers repairs the links that are still down after the fault phase, if the recovering node needs them. After a
+// reboot or a move, it needs only a quorum.
 func (p *proc) connectMembers() {
 	w := p.w
 	if !w.linksGone {
@@ -309,7 +321,7 @@ func (p *proc) connectMembers() {
 			return reached.voters(&m) < min(prepare, accept) || !m.Has(p.id)
 		})
 	})
-	if lacksQuorum || !p.lossState.tornTail {
+	if lacksQuorum || !p.lossState.tornTail || p.lossState.discarded {
 		w.net.heal()
 	}
 }

@@ -146,7 +146,7 @@ func (p *proc) returnTo(dir earlierDir) {
 }
 
 // accompany adds other faults to the return of p's directory. After an unfinished write, it leaves p a bare majority,
-// because random faults would rarely outlast the deadline after which p stops waiting for absent members.
+// because random faults would rarely last long enough to show that p does not give up on absent members.
 func (n *nemesis) accompany(p *proc) {
 	w := n.w
 	n.soon(2)

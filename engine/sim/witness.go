@@ -317,12 +317,12 @@ func (r *replica) rolledBackToAlone() bool {
 	return wasAlone && p.lossState.rolledBack && p.lossState.unawareIn(r.o.g)
 }
 
-// judgeRecovery is called when the replica ends a recovery. If that was only from an unfinished write or a reboot, the
-// replica may have given up on absent members, and so on the votes that it has really lost.
+// judgeRecovery is called when the replica ends a recovery. If that was from a reboot or a move, the replica may have
+// given up on absent members, and so on the votes that it has really lost. An unfinished write is no excuse.
 func (r *replica) judgeRecovery() {
 	p, s := r.p, &r.p.lossState
 	p.history.votes++
-	if !s.tornTail || !s.lostData || r.o.isRecoveryQuorum(r.answers.recovery, r.o.newest()) {
+	if !s.tornTail || s.discarded || !s.lostData || r.o.isRecoveryQuorum(r.answers.recovery, r.o.newest()) {
 		return
 	}
 	if p.uptime() < p.w.tornTailWait() && !p.w.k.Changes {
@@ -348,7 +348,7 @@ func (o *oracle) isRecoveryQuorum(peers nodeSet, m *wire.Membership) bool {
 	return peers.voters(m) > len(m.Members)-min(prepare, accept)
 }
 
-// tornTailWait returns how long a node waits for absent members after an unfinished write.
+// tornTailWait returns how long a node waits for absent members after a reboot or a move.
 func (w *world) tornTailWait() time.Duration { return time.Duration(10*w.k.ElectionTicks) * w.k.Tick }
 
 // leavePromises ends the schedule after this event, because its faults have combined into one that is not survived.

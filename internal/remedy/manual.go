@@ -62,6 +62,8 @@ func rareRows() []row {
 		usual("The file standing is damaged", StandingBad),
 		usual("The last write is damaged", UnrepairedTail),
 		{"The same, and the node alone is a quorum", example(TornTail, 1)},
+		usual("The node has discarded an unfinished write, and does not vote", Recovering).
+			with(func(c *Case) { c.Verdict = doubt.Unfinished }),
 		usual("The node runs on a copy of its directory, and does not vote", Recovering).
 			with(func(c *Case) { c.Verdict = doubt.Copied }),
 		usual("The node recovers, and so do too many others", Stuck),

@@ -232,6 +232,8 @@ func (c Case) recovering() []Step {
 	switch {
 	case c.Verdict == doubt.Intact:
 		return nil
+	case c.Verdict == doubt.Unfinished:
+		return append(wait, Step{OlderMembers, Upgrade}, Step{PeerLost, GiveUpWrite})
 	case c.Verdict == doubt.Copied:
 		return append(wait, Step{OlderMembers, Upgrade}, Step{CopyCurrent, RemoveMarker})
 	case c.Verdict < doubt.Damaged:

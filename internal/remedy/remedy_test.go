@@ -86,6 +86,7 @@ func TestEveryCase(t *testing.T) {
 			forbid(!runs && asks(PowerLoss) && !asks(NoPowerLoss), "is not told that the write may be acknowledged")
 			for _, s := range r.Steps {
 				forbid(s.Do == AcceptTornTail && s.If != PowerLoss && s.If != CopyCurrent, "may lose an acknowledged write")
+				forbid(s.Do == GiveUpWrite && (s.If != PeerLost || c.Verdict != doubt.Unfinished), "could wait instead")
 				forbid(s.Do == Bootstrap && s.If != NeverRan, "may forget its votes")
 			}
 		}
@@ -118,7 +119,8 @@ func TestRunningNode(t *testing.T) {
 		{5, Status{Suspect: true, HealQuorum: 3, DamagedPeers: 1}, []Action{Wait, UseOriginal}},
 		{5, Status{Suspect: true, HealQuorum: 3, DamagedPeers: 2}, []Action{Wait, UseOriginal, AcceptTornTail, Refound}},
 		{5, Status{Suspect: true, HealQuorum: 3, DamagedPeers: 2, Verdict: "lost"}, []Action{Wait, UseOriginal, Refound}},
-		{3, Status{Suspect: true, TornTail: true, Verdict: "unfinished"}, []Action{Wait, Upgrade}},
+		{3, Status{Suspect: true, TornTail: true, Verdict: "unfinished"}, []Action{Wait, Upgrade, GiveUpWrite}},
+		{3, Status{Suspect: true, TornTail: true, Verdict: "rebooted"}, []Action{Wait, Upgrade}},
 		{3, Status{Suspect: true, Verdict: "unfinished"}, []Action{Wait, UseOriginal}},
 		{3, Status{Suspect: true, TornTail: true, HealQuorum: 2}, []Action{Wait, Upgrade, RemoveMarker}},
 	} {

@@ -25,6 +25,7 @@ const (
 	CopyCurrent               // the directory is an up-to-date copy
 	OlderMembers              // members run an older release
 	NodeLost                  // the node's machine is permanently lost
+	PeerLost                  // another voter, or its data, cannot be brought back
 	DirectoryLost             // only the node's directory is lost
 	RestoredWithout           // the cluster was restored without this node
 	KeepThisCluster           // the operator prefers this node's cluster to the other one
@@ -74,6 +75,7 @@ const (
 	// These actions may lose acknowledged writes, unless the step's condition rules that out.
 	Bootstrap      // start as a new node
 	AcceptTornTail // start once with AcceptTornTail
+	GiveUpWrite    // the same, to stop waiting for the voters that may hold a discarded write
 	RemoveMarker   // remove the file that holds the node back
 	RestoreCopy    // restore a copy of the whole directory
 	RestoreBackup  // restore a backup

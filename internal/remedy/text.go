@@ -62,6 +62,7 @@ var conditionTexts = [conditions]string{
 	CopyCurrent:     "if you are sure that this node's directory is an up-to-date copy, ",
 	OlderMembers:    "if members run an older release, ",
 	NodeLost:        "if it is permanently lost, ",
+	PeerLost:        "if another member or its data cannot be brought back, ",
 	DirectoryLost:   "if only its directory is lost, ",
 	RestoredWithout: "if the cluster was restored without this node, ",
 	KeepThisCluster: "to keep this cluster instead, ",
@@ -114,10 +115,13 @@ var actionTexts = [actions]string{
 
 	Bootstrap:      "start it with --start auto each time, or once with --bootstrap",
 	AcceptTornTail: "start once with --accept-torn-tail",
-	RemoveMarker:   "stop this node and remove {path}",
-	RestoreCopy:    "restore a copy of the whole directory",
-	RestoreBackup:  "restore a backup",
-	Refound:        "stop all nodes and create a new cluster from the remaining data ('paxbench refound --from DIR')",
+	GiveUpWrite: "restart this node once with 'paxbench serve --accept-torn-tail' and its usual flags, and then remove " +
+		"that flag. This risks the write that it has discarded: one that a power loss tore was never acknowledged, but " +
+		"one that the disk has erased may have been, and can then be lost",
+	RemoveMarker:  "stop this node and remove {path}",
+	RestoreCopy:   "restore a copy of the whole directory",
+	RestoreBackup: "restore a backup",
+	Refound:       "stop all nodes and create a new cluster from the remaining data ('paxbench refound --from DIR')",
 }
 
 // specificTexts holds the wordings that replace those of actionTexts for one cause.
@@ -171,7 +175,7 @@ var specificTexts = map[Cause]map[Action]string{
 	},
 	StoreFailed: {Start: "start the node again: it checks its store, and rebuilds it or prints the remedy"},
 	Unfinished: {Start: "start the node as it is. Unless it had stopped cleanly or runs with --strict-torn-tail, it " +
-		"discards the write, and votes again a few seconds after a majority is up"},
+		"discards the write, and votes again once all voters, or enough intact ones, have answered"},
 }
 
 const startTornText = "start the node as it is: it recovers any lost votes from the other nodes before it votes again"

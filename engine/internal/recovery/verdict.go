@@ -27,17 +27,26 @@ func (l *Loader) applyVerdict() error {
 		l.Log.Warn("AcceptTornTail (--accept-torn-tail) does not end this recovery, because the node may lack more than "+
 			"its last write: remove the flag", "reason", l.Host.RecoveryReason())
 	}
-	const rebooted = "its machine has restarted before it had synced its log"
+	const (
+		rebooted = "its machine has restarted before it had synced its log"
+		moved    = "its data directory is a copy"
+	)
 	for _, g := range l.groups {
 		switch verdict {
 		case doubt.Vouched:
 			g.state.Vouch()
 		case doubt.Unfinished:
 			g.state.TornTail(why)
+			if l.Evidence.Has(doubt.SawReboot) { // the node may also have forgotten that it is a voter
+				g.state.Rebooted(rebooted)
+			}
+			if l.Evidence.Has(doubt.SawMove) {
+				g.state.Moved(moved)
+			}
 		case doubt.Rebooted:
 			g.state.Rebooted(rebooted)
 		case doubt.Moved:
-			g.state.Moved("its data directory is a copy")
+			g.state.Moved(moved)
 		case doubt.Copied:
 			if l.Copied {
 				g.state.Copied("its data directory is a copy, which may lack its last votes")

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"log/slog"
 
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/base/doubt"
@@ -113,7 +114,7 @@ func (l *Loop) recoveryEvent(e *paxos.Event) {
 		l.log.Error("log divergence: a node's chosen values differ from the majority's, so it stops: "+l.core.Afresh(),
 			"peer", uint32(e.Peer), "slot", uint64(e.Slot))
 	case paxos.EventCannotHeal:
-		l.log.Error("this node cannot recover its vote: "+l.remedy(remedy.Stuck).String(), "reason", e.Reason)
+		l.logCannotRecover(e.Reason)
 	case paxos.EventHealed:
 		l.Count.RecoveriesDone.Inc()
 		l.SetVerdict(doubt.Intact)
@@ -126,4 +127,14 @@ func (l *Loop) recoveryEvent(e *paxos.Event) {
 		w.Recovered = true
 		l.out.submit(w)
 	}
+}
+
+// logCannotRecover tells the operator what to do about a recovery that does not end.
+func (l *Loop) logCannotRecover(reason string) {
+	level := slog.LevelError
+	if l.Verdict() == doubt.Unfinished && l.core.Config().Group != 1 { // all groups share the write that was discarded
+		level = l.c.Routine
+	}
+	l.log.Log(context.Background(), level, "this node cannot recover its vote: "+l.remedy(remedy.Stuck).String(),
+		"reason", reason)
 }

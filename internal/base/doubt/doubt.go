@@ -34,10 +34,10 @@ type Verdict uint8
 const (
 	Intact     Verdict = iota // no recovery is needed
 	Vouched                   // a new incarnation, without asking any peer
-	Unfinished                // the votes of all voters, or after a deadline those of a quorum
-	Rebooted                  // the same, but the node may also have forgotten that it is a voter
+	Rebooted                  // the votes of all voters, or after a deadline those of a quorum
 	Moved                     // the same, but a joining node waits for a leader without a deadline
-	Copied                    // the votes of all voters, without a deadline
+	Unfinished                // the votes of all voters that still have a log, or an operator who vouches for the disk
+	Copied                    // the votes of all voters
 	Damaged                   // only that quorum, unless an operator vouches for the disk
 	Lost                      // only that quorum
 )
@@ -87,9 +87,12 @@ func (e Evidence) If(found bool) Evidence {
 }
 
 // BestEffort reports whether the node asks its peers for their votes, but can do without a recovery quorum.
-func (v Verdict) BestEffort() bool { return Unfinished <= v && v <= Copied }
+func (v Verdict) BestEffort() bool { return Rebooted <= v && v <= Copied }
 
-var names = []string{"intact", "vouched", "unfinished", "rebooted", "moved", "copied", "damaged", "lost"}
+// HasDeadline reports whether the node gives up on voters that do not answer.
+func (v Verdict) HasDeadline() bool { return v == Rebooted || v == Moved }
+
+var names = []string{"intact", "vouched", "rebooted", "moved", "unfinished", "copied", "damaged", "lost"}
 
 func (v Verdict) String() string { return names[v] }
 

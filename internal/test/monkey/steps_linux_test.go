@@ -175,7 +175,8 @@ func (s *site) outage() bool {
 	return true
 }
 
-// powerLoss cuts the power of a healthy cluster during large writes. The operator only starts the nodes again.
+// powerLoss cuts the power of a healthy cluster during large writes. If all machines return, the operator only starts
+// the nodes again.
 func (s *site) powerLoss() bool {
 	if s.heal(); len(s.mistakes) > 0 || slices.ContainsFunc(s.nodes, func(n *node) bool { return n.binary != s.builds.tested }) {
 		return false
@@ -215,13 +216,41 @@ func (s *site) powerLoss() bool {
 		}
 		s.must(errors.Join(err, f.Close()))
 	}
-	for _, n := range members {
+	if voters := s.those(isVoter); len(voters) >= 3 && s.chance(2) {
+		s.goOnWithout(oneOf(s, voters...))
+	}
+	for _, n := range s.those(isMember, isDown) {
 		s.start(n)
 	}
 	if !s.eventually(func() bool { return s.status().code == 0 }) {
 		s.fail(4, "the cluster needs an operator after a power loss\n%s", s.describe())
 	}
 	return true
+}
+
+// goOnWithout starts all members but one after a power loss, and follows the advice of status until they have a leader.
+func (s *site) goOnWithout(dead *node) {
+	const flag = "--accept-torn-tail"
+	s.note("# node %d stays dead for now", dead.id)
+	for _, n := range s.those(isMember) {
+		if n != dead {
+			s.start(n)
+		}
+	}
+	led := func() bool {
+		st := s.status()
+		for _, a := range st.Attention {
+			n := s.pick(isVoter, isUp, func(n *node) bool { return n.id == a.Node })
+			if n != nil && strings.Contains(a.Do, "paxbench serve "+flag) && !slices.Contains(n.cmd.Args, flag) {
+				s.stop(syscall.SIGTERM, n)
+				s.start(n, flag)
+			}
+		}
+		return st.Leader != 0
+	}
+	if !s.eventually(led) {
+		s.fail(4, "following the advice gives no leader after a power loss\n%s", s.describe())
+	}
 }
 
 func (s *site) startSome() {
