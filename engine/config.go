@@ -88,8 +88,9 @@ type Config struct {
 	// AcceptTornTail asserts that a bad last write in the log was never acknowledged. The node truncates it and votes as
 	// usual. Set it for one start only, because it also accepts any later damage, which can lose acknowledged writes.
 	//
-	// A crash or a power loss does not need it. A node whose last write looks unfinished discards that write. It asks
-	// the other members for their votes, waits up to ten election timeouts for those beyond a quorum, and votes again.
+	// A crash does not need it, nor does a power loss after which all voters return. A node whose last write looks
+	// unfinished discards that write, and votes again once every voter or a recovery quorum has reported its votes. If a
+	// voter stays dead, AcceptTornTail ends that wait. That can lose the write if the disk has erased it.
 	//
 	// Any other bad last write is damage, and the node must recover as with Rejoin. If that is impossible, Open returns a
 	// *wal.TornError.
@@ -129,22 +130,24 @@ type Config struct {
 	Unattended bool
 
 	// Groups is the number of replicated logs, which have the IDs 1 to Groups. It must be the same on every node. The
-	// default is 1. Unless GroupsFixed is set, you can add groups by restarting all nodes with a higher number.
+	// default is 1. You can add groups by restarting all nodes with a higher number, unless GroupsFixed is set or a
+	// group runs the key-value store. Open then returns a *GroupsError.
 	//
 	// With several groups, leadership is balanced by giving each group a preferred leader. Leadership returns to a
 	// preferred leader after the wait described at Prefer. The transfer takes tens of milliseconds, during which
 	// proposals and queries may fail with *NotLeaderError, but never with ErrUnknown.
 	Groups int
 
-	// NewStateMachine returns an empty state machine for a group. Open calls it once per group, and then brings the
-	// state up to date from the newest snapshot and the log. With Rejoin or RebuildStore, or after a store has failed,
+	// NewStateMachine returns an empty state machine for a group. Open calls it once per group, checks with a snapshot
+	// that it is empty, and brings it up to date from the newest snapshot and the log. With Rejoin or RebuildStore, or after a store has failed,
 	// Open first calls it to check a DiskStateMachine's store, which it closes again.
 	NewStateMachine func(wire.GroupID) StateMachine
 
 	// StateMachineName names the kind of state machine, in at most 64 printable ASCII characters without spaces. Nodes
 	// with different names refuse to connect to each other. Once stored in the data directory, the name can never
-	// change, so put a version number in StateMachineVersion. The default is empty, which matches any name. A running
-	// cluster that has no name can be given one in a rolling restart.
+	// change, so put a version number in StateMachineVersion. A node without data must have exactly the members'
+	// name, also if that is empty, as it is by default. A running cluster that has no name can be given one in a rolling
+	// restart, during which no node can join it.
 	StateMachineName string
 
 	// StateMachineVersion is the highest version of the state machine that this build supports. The build must also
@@ -167,7 +170,7 @@ type Config struct {
 	// rise, and a new cluster starts with the highest version and level regardless.
 	HoldUpgrade bool
 
-	// GroupsFixed prevents Groups from changing. Set it if keys are sharded by the number of groups (kv.GroupOf),
+	// GroupsFixed prevents Groups from changing. Set it if your program shards keys by the number of groups,
 	// because a different number would map keys to the wrong group. The data directory records the number at bootstrap,
 	// and Open returns a *GroupsError if Groups differs from it. A directory bootstrapped without GroupsFixed counts as
 	// having one group. Keep GroupsFixed set for the lifetime of the data directory.

@@ -3,7 +3,6 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"reflect"
 
 	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
@@ -139,9 +138,6 @@ func (h loaderHost) NewGroup(pc *paxos.Config) (recovery.Snapshots, recovery.App
 	build := upkeep.Build{Stored: h.n.admission.Levels, Log: h.n.log.With("group", uint32(pc.Group))}
 	if err := errors.Join(checkMachine(sm), h.n.c.useBuild(sm, build)); err != nil {
 		return nil, nil, err
-	}
-	if pc.Group == 1 || reflect.TypeOf(sm) != reflect.TypeOf(h.n.groups[0].applier.Machine()) {
-		warnOfNearMisses(sm, h.n.log)
 	}
 	g := newGroup(h.n, pc, sm)
 	h.n.groups = append(h.n.groups, g)

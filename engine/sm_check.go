@@ -1,48 +1,49 @@
 package engine
 
 import (
-	"log/slog"
+	"fmt"
 	"reflect"
 )
 
-// checkMachine returns an error if sm is, or embeds, a Simple that a node cannot run.
+// checkMachine returns an error if a node cannot run sm as its author has meant it.
 func checkMachine(sm StateMachine) error {
-	if simple, ok := sm.(interface{ check() error }); ok {
-		return simple.check()
+	if simple, ok := sm.(interface{ check() error }); ok { // sm is, or embeds, a Simple
+		if err := simple.check(); err != nil {
+			return err
+		}
 	}
-	return nil
+	return checkNearMisses(sm)
 }
 
-// warnOfNearMisses logs each optional interface that sm seems meant to implement, but does not. The compiler accepts a
-// method with the wrong signature or receiver, and the engine would silently never call it. That is no error, because a
-// state machine may have an unrelated method of the same name.
-func warnOfNearMisses(sm StateMachine, log *slog.Logger) {
+// checkNearMisses returns an error if sm seems meant to implement an optional interface, but does not. The compiler
+// accepts a method with the wrong signature or receiver, and the engine would silently never call it.
+func checkNearMisses(sm StateMachine) error {
 	t := reflect.TypeOf(sm)
 	if t == nil { // an auxiliary node needs none
-		return
+		return nil
 	}
 	all := t
 	if t.Kind() != reflect.Pointer {
 		all = reflect.PointerTo(t)
 	}
 	has := func(_ reflect.Method, ok bool) bool { return ok } // with constant names, the linker keeps no other methods
+	opensAndCloses := has(all.MethodByName("Open")) && has(all.MethodByName("Close"))
 	for _, x := range []struct {
-		meant  bool
-		name   string
-		needs  reflect.Type
-		effect string
+		meant           bool
+		methods, effect string
+		needs           reflect.Type
 	}{
-		{has(all.MethodByName("Commit")) || has(all.MethodByName("Open")) && has(all.MethodByName("Close")),
-			"DiskStateMachine", reflect.TypeFor[DiskStateMachine](), "treats it as a state in memory, and never opens, " +
-				"commits or closes it"},
-		{has(all.MethodByName("SetTime")), "Clocked", reflect.TypeFor[Clocked](), "never sets its time"},
-		{has(all.MethodByName("MigrateVersion")), "Migrator", reflect.TypeFor[Migrator](), "never migrates it"},
-		{has(all.MethodByName("StateHash")), "Hasher", reflect.TypeFor[Hasher](), "cannot compare the replicas"},
+		{has(all.MethodByName("Commit")) || opensAndCloses, "Commit, or Open and Close",
+			"never open, commit or close it", reflect.TypeFor[DiskStateMachine]()},
+		{has(all.MethodByName("SetTime")), "SetTime", "never set its time", reflect.TypeFor[Clocked]()},
+		{has(all.MethodByName("MigrateVersion")), "MigrateVersion", "never migrate it", reflect.TypeFor[Migrator]()},
+		{has(all.MethodByName("StateHash")), "StateHash", "never compare its replicas", reflect.TypeFor[Hasher]()},
 	} {
 		if x.meant && !t.Implements(x.needs) {
-			log.Warn("the state machine is not an engine."+x.name+" although it has such methods, so the engine "+x.effect+
-				"; if that is a mistake, the compiler names the cause in: var _ engine."+x.name+" = yourStateMachine",
-				"type", t.String())
+			return fmt.Errorf("engine: the state machine %v has %s, but is not an engine.%s, so the engine would %s. The "+
+				"compiler names the cause in 'var _ engine.%[3]s = yourStateMachine'. If the method has another purpose, "+
+				"rename it", t, x.methods, x.needs.Name(), x.effect)
 		}
 	}
+	return nil
 }

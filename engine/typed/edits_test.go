@@ -2,6 +2,7 @@ package typed
 
 import (
 	"encoding/json"
+	"errors"
 	"math/big"
 	"os"
 	"strconv"
@@ -182,11 +183,27 @@ func TestStrayCallWithoutSchema(t *testing.T) {
 	}
 }
 
-// A wrapper hides the schema. Removing it node by node must stop no node, and it must be refused afterwards.
+// unnoticedWrapper fails the snapshot by which Open recognizes a wrapper. It stands for one in a build up to v0.9.0.
+type unnoticedWrapper struct {
+	engine.StateMachine
+	opened bool
+}
+
+func (w *unnoticedWrapper) Snapshot() (engine.Snapshot, error) {
+	if !w.opened {
+		w.opened = true
+		return nil, errors.ErrUnsupported
+	}
+	return w.StateMachine.Snapshot()
+}
+
+// A wrapper hides the schema, so Open must refuse it. Removing an older build's wrapper node by node must stop no node.
 func TestWrapper(t *testing.T) {
-	wrap := func(g wire.GroupID) engine.StateMachine { return struct{ engine.StateMachine }{plainBank.create(g)} }
+	wrap := func(g wire.GroupID) engine.StateMachine { return &unnoticedWrapper{StateMachine: plainBank.create(g)} }
+	plainWrap := func(g wire.GroupID) engine.StateMachine { return struct{ engine.StateMachine }{plainBank.create(g)} }
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, false, program{create: wrap})
+		expectError(t, c.deploy(program{create: plainWrap}, 1), "wraps a typed one")
 		check(t, c.deploy(plainBank, 1, 2))
 		c.Stop(3)
 		c.add(1, 1) // with a leader that has a schema

@@ -19,7 +19,7 @@ import (
 
 // A snapshot holds one of these lines, the Env after its length, in format 2 the record after its length, and the state.
 const (
-	formatPlain    = "typed 1\n"
+	formatPlain    = upkeep.PlainSnapshot
 	formatRecorded = upkeep.SchemaSnapshot
 )
 

@@ -26,7 +26,7 @@ type store struct {
 	bucket *bolt.Bucket
 }
 
-var _ engine.DiskStateMachine = (*store)(nil) // a wrong signature would otherwise go unnoticed
+var _ engine.DiskStateMachine = (*store)(nil)
 
 func (s *store) Open(dir string) (mark string, err error) {
 	if s.db, err = bolt.Open(dir+"/db", 0o600, nil); err != nil {

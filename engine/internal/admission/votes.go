@@ -156,6 +156,8 @@ func (a *Controller) publishState() {
 func (a *Controller) Voted() {
 	if a.registry != nil {
 		a.registry.Voted()
+	} else {
+		a.exchange.Voted()
 	}
 }
 

@@ -82,7 +82,9 @@ const mismatchKept = 3 * time.Second
 
 // Difference names the setting and both values.
 func (m Mismatch) Difference() string {
-	return fmt.Sprintf("node %d has %v %s, but node %d has %s", m.Peer, m.Setting, m.Theirs, m.Node, m.Own)
+	const unnamed = `""` // only a state machine's name can be empty here
+	return fmt.Sprintf("node %d has %v %s, but node %d has %s", m.Peer, m.Setting, cmp.Or(m.Theirs, unnamed), m.Node,
+		cmp.Or(m.Own, unnamed))
 }
 
 // Remedy returns advice on how to fix the mismatch.
@@ -90,6 +92,11 @@ func (m Mismatch) Remedy() string {
 	switch m.Setting {
 	case Origin:
 		return "they were not restored from the same backup: restore it on every initial member, with the same --epoch-margin"
+	case StateMachine:
+		if m.Own == "" || m.Theirs == "" {
+			return "a new node must run the members' program, with exactly their Config.StateMachineName; if a rolling " +
+				"restart is giving them a name, finish it first"
+		}
 	case Lease, Learn:
 		return "start every node with the same " + m.Setting.Source()
 	}
@@ -191,6 +198,9 @@ func (st *state) compare(v view, s transport.Standing) (*Mismatch, error) {
 		theirs[Origin] = ""
 	}
 	setting, differs := own.Differs(theirs)
+	if st.empty || !hasData(s) {
+		setting, differs = own.differsFromNew(theirs, st.node, v.peer)
+	}
 	if !differs {
 		return nil, nil
 	}

@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/paxbench/paxbench/engine/transport"
@@ -68,6 +69,20 @@ func (d Descriptor) Differs(other Descriptor) (Setting, bool) {
 		}
 	}
 	return 0, false
+}
+
+// differsFromNew is like Differs for two nodes of which at least one has no data. Their state machines must then have
+// exactly the same name, even an empty one. Only nodes with data may disagree on that, so that a rolling restart can give a
+// cluster a name. An auxiliary node runs no state machine.
+func (d Descriptor) differsFromNew(other Descriptor, a, b wire.NodeID) (Setting, bool) {
+	if s, differs := d.Differs(other); differs || d.isAuxiliary(a) || d.isAuxiliary(b) {
+		return s, differs
+	}
+	return StateMachine, d[StateMachine] != other[StateMachine]
+}
+
+func (d Descriptor) isAuxiliary(id wire.NodeID) bool {
+	return slices.Contains(strings.Split(d[Auxiliary], ","), fmt.Sprint(uint32(id)))
 }
 
 // Fill copies the given settings from other, unless d already has them.

@@ -24,11 +24,23 @@ type Exchange struct {
 	stored  map[wire.NodeID]Levels                   // the levels of each peer that has answered
 	refused atomic.Pointer[map[wire.NodeID]Mismatch] // replaced, never modified
 
+	voted atomic.Bool // see Voted
+
 	heardSettled bool        // a peer has presented Stored.Settled
 	settled      atomic.Bool // a copy of Stored.Settled
 }
 
-const askKey = "ask"
+const (
+	askKey   = "ask"
+	emptyKey = "empty" // the node has neither voted nor learned a value; builds up to v0.9.0 do not say so
+)
+
+// Voted records that this node has voted or has learned a value.
+func (x *Exchange) Voted() { x.voted.Store(true) }
+
+func (x *Exchange) present() transport.Details {
+	return x.a.present().With(emptyKey, yes(!x.voted.Load()))
+}
 
 // NewExchange returns the Exchange of a node, which takes over a.
 func NewExchange(node wire.NodeID, fs vfs.FS, a *Agreement) *Exchange {
@@ -47,7 +59,7 @@ func (x *Exchange) Ask(peer wire.NodeID) transport.Details {
 	if x.stored[peer].Covers(x.a.Supported()) && x.Settled() {
 		return ""
 	}
-	return x.a.present().With(askKey, "yes")
+	return x.present().With(askKey, "yes")
 }
 
 // Answered reports whether the peer has presented a matching descriptor, which older builds never do.
@@ -66,7 +78,11 @@ func (x *Exchange) Receive(peer wire.NodeID, text transport.Details) (reply tran
 	if own[Origin] == NoOrigin || theirs[Origin] == NoOrigin {
 		own[Origin] = "" // a node that has lost its data learns the origin only in a handshake
 	}
-	if s, differs := own.Differs(theirs); !differs {
+	s, differs := own.Differs(theirs)
+	if !x.voted.Load() || text.Get(emptyKey) != "" {
+		s, differs = own.differsFromNew(theirs, x.node, peer)
+	}
+	if !differs {
 		delete(refused, peer)
 		x.a.offers[peer] = x.a.offerOf(peer, text)
 		x.stored[peer] = reachedIn(text)
@@ -80,7 +96,7 @@ func (x *Exchange) Receive(peer wire.NodeID, text transport.Details) (reply tran
 	}
 	x.refused.Store(&refused)
 	if text.Get(askKey) != "" {
-		reply = x.a.present()
+		reply = x.present()
 	}
 	return reply, m
 }

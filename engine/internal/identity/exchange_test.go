@@ -64,3 +64,24 @@ func TestExchangeComparesBackups(t *testing.T) {
 		}
 	}
 }
+
+// Without a handshake too, a node without data must have exactly its peer's name, unless it runs no state machine.
+func TestExchangeComparesNames(t *testing.T) {
+	for _, c := range []struct {
+		voted     bool
+		auxiliary string
+		refused   bool
+	}{{false, "none", true}, {true, "none", false}, {false, "2", false}} {
+		member := NewExchange(1, vfs.OS(), &Agreement{Own: Descriptor{Auxiliary: c.auxiliary}})
+		named := NewExchange(2, vfs.OS(), &Agreement{Own: Descriptor{Auxiliary: c.auxiliary, StateMachine: "kv"}})
+		member.Voted()
+		if c.voted {
+			named.Voted()
+		}
+		reply, _ := member.Receive(2, named.Ask(1))
+		named.Receive(1, reply)
+		if member.Refuses(2) != c.refused || named.Refuses(1) != c.refused {
+			t.Errorf("%+v: the member refuses: %v, and the other node: %v", c, member.Refuses(2), named.Refuses(1))
+		}
+	}
+}

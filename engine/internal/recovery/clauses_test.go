@@ -242,7 +242,7 @@ func TestSettingsChangeOnlyWithoutData(t *testing.T) {
 // TestUnwrittenSettings checks which starts go on although the descriptor file cannot be written. A node that forgot a
 // longer lease would break that lease after its next restart.
 func TestUnwrittenSettings(t *testing.T) {
-	longerLease := func(s *Settings) { s.Groups, s.Lease = 2, time.Second }
+	longerLease := func(s *Settings) { s.Learn, s.Lease = paxos.LearnAll, time.Second }
 	moreGroups := func(s *Settings) { s.Groups = 2 }
 	for name, c := range map[string]struct {
 		err    error

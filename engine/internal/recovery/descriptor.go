@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/identity"
@@ -32,7 +33,10 @@ func (l *Loader) compareDescriptor() (*identity.Agreement, error) {
 		return nil, err
 	}
 	was := stored.Descriptor
-	// These may change; checkGroups enforces Config.GroupsFixed.
+	// A node that has never voted also forgets these settings, which do not always stop one that has.
+	regrouped := was[identity.Groups] != "" && was[identity.Groups] != a.Own[identity.Groups]
+	unnamed := was[identity.StateMachine] != "" && c.StateMachineName == ""
+	// These may change; checkGroups and checkSharding say when the groups may not.
 	was[identity.Lease], was[identity.Learn], was[identity.Groups] = "", "", ""
 	id, hasLog := wal.Whose(c.FS, c.WALDir())
 	if hasLog {
@@ -57,7 +61,9 @@ func (l *Loader) compareDescriptor() (*identity.Agreement, error) {
 		}
 	}
 	setting, differs := was.Differs(a.Own)
-	if !differs && (!hasLog || id.Protocol == c.protocol() && slices.Equal(id.Members, c.logNodes())) {
+	sameLog := !hasLog || id.Protocol == c.protocol() && slices.Equal(id.Members, c.logNodes())
+	forgets := hasLog && (regrouped || unnamed)
+	if !differs && sameLog && !forgets {
 		return a, nil
 	}
 	if a.Amended, err = l.amend(stored, hasLog); err != nil {
@@ -67,8 +73,9 @@ func (l *Loader) compareDescriptor() (*identity.Agreement, error) {
 	case a.Amended:
 		l.Log.Info("the settings have changed since the last start; accepted, because this node has never voted")
 		a.Stored = identity.Stored{}
+	case !differs:
 	case l.Rejoin && errors.Is(checkRejoin(Examine(*c)), ErrMembersChanged): // Loader.rejoin reports the real problem
-	case differs:
+	default:
 		why := fmt.Sprintf("this node has %v %s on disk, but is started with %s", setting, was[setting], a.Own[setting])
 		if setting == identity.Mode && hasLog {
 			why = fmt.Sprintf("this log was written by protocol %q, not by %q", was[setting], a.Own[setting])
@@ -142,6 +149,7 @@ func (l *Loader) storeDescriptor(a *identity.Agreement) error {
 	if !l.Bootstrap && !a.Amended && l.Handshake {
 		now[identity.StateMachine] = a.Stored.Descriptor[identity.StateMachine]
 	}
+	l.keepFormerGroups(&now, a.Stored.Descriptor)
 	a.Stored.Descriptor, l.Descriptor = now, a
 	if a.Stored == was {
 		return nil
@@ -162,7 +170,8 @@ func (c *Settings) writeOrigin(origin uint64, stateMachine string) error {
 	if err := wal.RefuseOlderBuilds(c.DirFS(), c.WALDir(), true); err != nil {
 		return err
 	}
-	d := identity.Descriptor{identity.Origin: fmt.Sprintf("%016x", origin), identity.StateMachine: stateMachine}
+	d := identity.Descriptor{identity.Origin: fmt.Sprintf("%016x", origin), identity.StateMachine: stateMachine,
+		identity.Groups: strconv.Itoa(c.Groups)}
 	return identity.Stored{Descriptor: d, Restored: true, Level: identity.Level,
 		Version: c.StateMachineVersion}.Write(c.DirFS(), c.Dir)
 }

@@ -89,12 +89,15 @@ type Loader struct {
 	groups      []loadedGroup
 	notedLength wire.LSN // how long the log has been at least; set before the replay
 
+	formerGroups int // the number of groups at the last start, or 0 if it has not changed
+
 	storeRepaired bool // a store had failed or was deleted, and no files were set aside
 }
 
 // loadedGroup holds the state read from disk for one group, from which its core is built.
 type loadedGroup struct {
 	state      *paxos.State
+	empty      *emptyState // the state machine before anything was loaded; nil if it is not checked
 	snapshots  Snapshots
 	members    memberScan
 	versions   versionScan
@@ -126,6 +129,9 @@ func (l *Loader) load() error {
 			return err
 		}
 	}
+	if err := l.checkEmpty(); err != nil {
+		return err
+	}
 	if err := l.loadLogLength(); err != nil {
 		return err
 	}
@@ -138,6 +144,9 @@ func (l *Loader) load() error {
 		}
 	}
 	if err := l.checkLogVersions(); err != nil {
+		return err
+	}
+	if err := l.storeGroups(); err != nil {
 		return err
 	}
 	if l.log.Lost() && !l.IsAuxiliary() {
@@ -195,6 +204,12 @@ func (l *Loader) loadGroup(id wire.GroupID) error {
 		l.groups = append(l.groups, r)
 		return nil
 	}
+	if err := l.checkSharding(id, applier.Machine()); err != nil {
+		return err
+	}
+	if r.empty, err = l.describeEmpty(applier.Machine()); err != nil {
+		return err
+	}
 	restore := true
 	if sm, ok := applier.Machine().(api.DiskStateMachine); ok {
 		restore, err = l.loadStore(id, sm, applier, &r)
@@ -207,9 +222,6 @@ func (l *Loader) loadGroup(id wire.GroupID) error {
 	}
 	if r.refused != nil {
 		l.Log.Warn("snapshots refused", "group", uint32(id), "slot", uint64(r.slot), "err", r.refused)
-	}
-	if id == 1 && r.slot == 0 && !r.onDisk && l.FS == nil {
-		l.checkEmpty(applier.Machine())
 	}
 	if err := snapshots.Recovered(r.slot, r.refused == nil); err != nil {
 		return err

@@ -29,7 +29,7 @@ func (build Build) accepts(b api.Backup) error {
 		return fmt.Errorf("it belongs to state machine %q, but Config.StateMachineName is %q", b.StateMachine, c.StateMachineName)
 	case b.Mode != c.Mode.String():
 		return fmt.Errorf("it has mode %s, but Config.Mode is %v", b.Mode, c.Mode)
-	case b.Groups > c.Groups, b.Groups < c.Groups && c.GroupsFixed:
+	case b.Groups > c.Groups, b.Groups < c.Groups && (c.GroupsFixed || shardsKeys(build.StateMachine)):
 		return fmt.Errorf("the backup's number of groups is %d, but Config.Groups is %d", b.Groups, c.Groups)
 	case b.Groups > 1 && b.GroupsFixed != c.GroupsFixed:
 		return fmt.Errorf("the backup needs Config.GroupsFixed to be %v", b.GroupsFixed)

@@ -65,6 +65,9 @@ type Drop struct {
 // SchemaSnapshot starts the snapshot of a Typed that has a schema.
 const SchemaSnapshot = "typed 2\n"
 
+// PlainSnapshot starts the snapshot of a Typed that has none, such as an empty one.
+const PlainSnapshot = "typed 1\n"
+
 // Build is what a Typed needs from the node's configuration.
 type Build struct {
 	Version, VersionMin int

@@ -84,7 +84,7 @@ TORN LOG. If the last write in the log is incomplete, the node may have lost a v
 shows it as "suspect"). It serves chosen values, but only votes again once it has heard from a majority of the cluster,
 not counting itself: 2 other nodes in a cluster of 3, and 3 in a cluster of 4 or 5. A --quorum below a majority raises
 that number. In a cluster of 2, the other node is enough. After a power loss it is also enough to hear from all
-members, so no flag is needed. If some of them stay down, a majority goes on without them after ten election timeouts.
+members, so no flag is needed. If one of them stays dead, status and the log say how to go on without it.
 
 LOST DATA. A node that cannot use its data refuses to start, and prints its remedy. With --rejoin, it keeps an unusable
 log as *.lost, and recovers as after a torn log. Use that flag too if you know that the directory is an older copy.
@@ -152,7 +152,7 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 		{Name: "rebuild-store", Value: &c.RebuildStore,
 			Usage: "check the whole store, and replace a damaged or missing one with the state of another node"},
 		{Name: "accept-torn-tail", Value: &c.AcceptTornTail,
-			Usage: "discard a damaged last write, or end a stuck recovery from damage; use it for one start, and only " +
+			Usage: "discard a damaged or unfinished last write, or end a stuck recovery from it; use it for one start, and only " +
 				"after a power loss, or acknowledged writes may be lost. A copied directory still asks its peers first, " +
 				"and an empty one is refused"},
 		{Name: "strict-torn-tail", Value: &c.StrictTornTail,

@@ -48,6 +48,7 @@ func TestWrongSettingIsRefused(t *testing.T) {
 		{"lease", "1h0m0s", "0s", func(c *engine.Config) { c.Lease = time.Hour }},
 		{"learners", "all", "one", func(c *engine.Config) { c.Learn = paxos.LearnAll }},
 		{"state machine", "other", "tally", func(c *engine.Config) { c.StateMachineName = "other" }},
+		{"state machine", `""`, "tally", func(c *engine.Config) { c.StateMachineName = "" }},
 		{"initial members", "1,3", "1,2,3", func(c *engine.Config) {
 			c.Members = map[wire.NodeID]string{1: c.Members[1], 3: c.Members[3]}
 		}},
@@ -121,6 +122,48 @@ func TestSettingsAreKept(t *testing.T) {
 	if c.Start(3); time.Since(began) < lease {
 		t.Error("the node started without a lease while one that it had granted could still be valid")
 	}
+}
+
+// TestJoinNeedsTheSameName adds a node with a name to a cluster without one. It would run another program on the same log,
+// so it must be refused until it is started without the name. A rolling restart must still be able to name the cluster.
+func TestJoinNeedsTheSameName(t *testing.T) {
+	names := map[wire.NodeID]string{2: "kv"}
+	ln := testcluster.Listen(t)
+	add := paxos.Change{Add: wire.Member{Node: 2, Addr: ln.Addr().String()}}
+	c := rig.NewCluster(t, 1, true, func(c *engine.Config) {
+		c.StateMachineName = names[c.Node]
+		if c.Node == 2 {
+			c.Join = true
+			c.Members = map[wire.NodeID]string{1: c.Members[1], 2: add.Add.Addr}
+		}
+	})
+	c.Propose("a")
+	if _, err := c.Open(2, true, ln); err != nil {
+		t.Fatal(err)
+	}
+	g := c.Nodes[1].Group(1)
+	testcluster.Eventually(t, "the change is refused", func() bool {
+		err := g.ChangeMembers(t.Context(), add)
+		if err == nil {
+			t.Fatal("the node was added")
+		}
+		return strings.Contains(err.Error(), `node 2 has state machine kv, but node 1 has ""`)
+	})
+	c.Stop(2)
+	names[2] = ""
+	c.Start(2)
+	testcluster.Eventually(t, "the node is added", func() bool {
+		_ = g.ChangeMembers(t.Context(), add) // the member count shows whether the change worked
+		return len(g.Members()[0].Members) == 2
+	})
+	for _, id := range []wire.NodeID{2, 1} {
+		c.Propose("b")
+		c.Stop(id)
+		names[id] = "tally"
+		c.Start(id)
+	}
+	c.Propose("c")
+	c.Equal(1)
 }
 
 // TestExplicitMajorityGrows configures quorums of two in a cluster of three, and then adds a fourth node. The quorums

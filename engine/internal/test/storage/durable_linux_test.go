@@ -181,7 +181,7 @@ type syncedFiles struct {
 }
 
 // disposable matches the names of the files that a node can start without.
-var disposable = regexp.MustCompile(`\.tmp$|^(lock|home|empty-size|log-length|spare-.*)$`)
+var disposable = regexp.MustCompile(`\.tmp$|^(lock|home|log-length|spare-.*)$`)
 
 func inode(path string) uint64 {
 	var st unix.Stat_t

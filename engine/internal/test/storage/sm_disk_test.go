@@ -11,7 +11,6 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -23,42 +22,15 @@ func TestSimpleRefusesSaveWithoutLoad(t *testing.T) {
 	}
 }
 
-// A state that survives a restart gets the log's commands twice. The node must say so, but not for an empty state.
-func TestStateThatIsNotEmptyIsReported(t *testing.T) {
-	t.Parallel()
-	dir, state := t.TempDir(), []byte("header")
-	sm := engine.Simple{
-		Do:   func(cmd []byte) []byte { state = append(state, cmd...); return nil },
-		Save: func(w io.Writer) error { _, err := w.Write(state); return err },
-		Load: func(r io.Reader) (err error) { state, err = io.ReadAll(r); return err },
-	}
-	for i, kept := range []bool{false, false, true} {
-		if !kept {
-			state = []byte("header")
-		}
-		var log bytes.Buffer
-		node, err := rig.OpenSimple(dir, &log, sm)
-		if err != nil {
-			t.Fatal(err)
-		}
-		testcluster.Eventually(t, "a write", func() bool {
-			_, err := node.Group(1).Propose(t.Context(), []byte("x"))
-			return err == nil
-		})
-		if err := node.Close(); err != nil {
-			t.Fatal(err)
-		}
-		if strings.Contains(log.String(), "does not seem to be empty") != kept {
-			t.Errorf("start %d:\n%s", i+1, &log)
-		}
-	}
-}
-
 type wrongCommit struct{ engine.Simple }
 
 func (wrongCommit) Open(string) (string, error) { return "", nil }
 func (wrongCommit) Commit(string) error         { return nil }
 func (wrongCommit) Close() error                { return nil }
+
+type wrongMigrate struct{ engine.Simple }
+
+func (wrongMigrate) MigrateVersion(from, to int) {}
 
 type closer struct{ engine.Simple }
 
@@ -72,21 +44,20 @@ type books struct {
 
 func (b *books) SetTime(date time.Time) { b.date = date }
 
-// A state machine that narrowly misses an optional interface must get a warning, and must still start.
-func TestNearMissesAreReported(t *testing.T) {
+// A state machine that narrowly misses an optional interface would run without it, so Open must refuse it.
+func TestNearMissesAreRefused(t *testing.T) {
 	t.Parallel()
 	for want, machines := range map[string][]engine.StateMachine{
-		"DiskStateMachine": {wrongCommit{}, &wrongCommit{}}, "Clocked": {books{}}, "": {closer{}, &books{}},
+		"DiskStateMachine": {wrongCommit{}, &wrongCommit{}}, "Clocked": {books{}}, "Migrator": {wrongMigrate{}},
+		"": {closer{}, &books{}},
 	} {
 		for _, sm := range machines {
-			var log bytes.Buffer
-			n, err := rig.OpenSimple(t.TempDir(), &log, sm)
-			if err != nil {
-				t.Fatal(err)
+			n, err := rig.OpenSimple(t.TempDir(), io.Discard, sm)
+			if err == nil {
+				n.Close()
 			}
-			n.Close()
-			if strings.Contains(log.String(), "is not an engine."+want) != (want != "") {
-				t.Errorf("%T: want a warning about %q, got:\n%s", sm, want, &log)
+			if (err != nil) != (want != "") || err != nil && !strings.Contains(err.Error(), "is not an engine."+want) {
+				t.Errorf("%T: want an error about %q, got %v", sm, want, err)
 			}
 		}
 	}
