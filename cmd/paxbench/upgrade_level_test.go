@@ -41,7 +41,7 @@ func (c *upgradeCluster) oldRefuses(why string, args ...string) {
 
 // TestUpgradeFromLevel1 checks that a cluster keeps level 1 and its commands while one member supports no more, even if a
 // new node loses its directory, and while a node holds the upgrade back.
-// Once the level is 6, the old build must get none of the cluster's data.
+// Once the level is 7, the old build must get none of the cluster's data.
 func TestUpgradeFromLevel1(t *testing.T) {
 	testlong.Only(t)
 	t.Parallel()
@@ -70,8 +70,8 @@ func TestUpgradeFromLevel1(t *testing.T) {
 	l.goesOn(t)
 	testcluster.Eventually(t, "status shows the held upgrade", func() bool {
 		code, out, _ := c.admin("status")
-		return code == exitOK && strings.Contains(out, "node 1, 3: level 1 (supports 6)\n") &&
-			strings.Contains(out, "node 2: level 1 (supports 6), holds the upgrade back\n")
+		return code == exitOK && strings.Contains(out, "node 1, 3: level 1 (supports 7)\n") &&
+			strings.Contains(out, "node 2: level 1 (supports 7), holds the upgrade back\n")
 	})
 	c.swap(c.old, 1)
 	l.goesOn(t)
@@ -84,7 +84,7 @@ func TestUpgradeFromLevel1(t *testing.T) {
 		testcluster.Eventually(t, "node 1 logs "+line, func() bool { return strings.Contains(c.servers[1].log.String(), line) })
 	}
 	for id := range wire.NodeID(3) {
-		testcluster.Eventually(t, "the level is 6", func() bool { return c.hasLevel(id+1, 6) })
+		testcluster.Eventually(t, "the level is 7", func() bool { return c.hasLevel(id+1, 7) })
 	}
 	raw.await("the store is at level 7", func(s kv.Stats) bool { return s.Level == 7 })
 
@@ -105,7 +105,7 @@ func TestUpgradeFromLevel1(t *testing.T) {
 }
 
 // TestUpgradeToValueFiles checks that the last release without value files reads the large values that this build has
-// stored while the upgrade was held. Once the level is 6, there must be value files, and that release must refuse them.
+// stored while the upgrade was held. Once the level is 7, there must be value files, and that release must refuse them.
 func TestUpgradeToValueFiles(t *testing.T) {
 	testlong.Only(t)
 	t.Parallel()
@@ -142,8 +142,8 @@ func TestUpgradeToValueFiles(t *testing.T) {
 	if n := replace(program, 2, "--hold-upgrade") + replace(c.old, 2); n > 0 {
 		t.Errorf("%d value files below level 3", n)
 	}
-	replace(program, 6)
-	replace(program, 6)
+	replace(program, 7)
+	replace(program, 7)
 	testcluster.Eventually(t, "node 1, which may lag, has value files", func() bool { return countFiles() > 0 })
 	c.audit(l, 1, 2, 3)
 	c.kill(3)
@@ -163,7 +163,7 @@ func TestUpgradeRefusesFirstReleases(t *testing.T) {
 				c.swap(program, id+1)
 				l.goesOn(t)
 			}
-			testcluster.Eventually(t, "the level is 6", func() bool { return c.hasLevel(3, 6) })
+			testcluster.Eventually(t, "the level is 7", func() bool { return c.hasLevel(3, 7) })
 			l.goesOn(t)
 			c.kill(3)
 			c.oldRefuses("needs a newer build", c.args(3)...)

@@ -47,7 +47,13 @@ type upgradeCluster struct {
 // run starts a stopped node with the given binary.
 func (c *upgradeCluster) run(binary string, id wire.NodeID, more ...string) {
 	c.t.Helper()
-	c.servers[id] = startBuild(c.t, binary, nil, append(c.args(id, more...), c.flags...)...)
+	s := startBuild(c.t, binary, nil, append(c.args(id, more...), c.flags...)...)
+	c.servers[id] = s
+	c.t.Cleanup(func() {
+		if log := s.log.String(); strings.Contains(log, "differ from this node's") {
+			c.t.Errorf("node %d has found another state on a peer:\n%s", id, log)
+		}
+	})
 }
 
 // swap stops a node gracefully and starts it with the given binary.

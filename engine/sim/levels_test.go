@@ -12,7 +12,7 @@ import (
 // with and without a handshake. It fails if the driver stops stepping one of those parts.
 func TestAdmissionIsSimulated(t *testing.T) {
 	for handshake, want := range map[bool][]string{
-		true:  {"versions raised", "states migrated", "hashes sent", "copies detected", "salted sessions"},
+		true:  {"versions raised", "states migrated", "hashes sent", "replays checked", "copies detected", "salted sessions"},
 		false: {"versions raised", "levels raised", "inline iterations", "queries in the background"},
 	} {
 		for seed := uint64(1); len(want) > 0; seed++ {

@@ -18,6 +18,7 @@
 package admission
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -154,6 +155,7 @@ type group struct {
 
 // Open loads or creates the node's identity. The caller then adds the groups, loads their data and calls Started.
 func Open(c Config, host Host) (*Controller, error) {
+	c.HashInterval = cmp.Or(c.HashInterval, hashInterval)
 	a := &Controller{c: c, host: host, opened: host.Now()}
 	a.schedule.start(a.opened)
 	if c.RunID == 0 {

@@ -1,7 +1,6 @@
 package admission
 
 import (
-	"cmp"
 	"math"
 	"sync/atomic"
 	"time"
@@ -76,7 +75,7 @@ func (a *Controller) Step(peers Peers) time.Duration {
 		}
 	}
 	if now >= s.hashes {
-		s.hashes = now + int64(cmp.Or(a.c.HashInterval, hashInterval))
+		s.hashes = now + int64(a.c.HashInterval)
 		s.hashRounds++
 		a.exchangeHashes(s.hashRounds)
 	}

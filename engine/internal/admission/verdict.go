@@ -1,7 +1,6 @@
 package admission
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -171,7 +170,7 @@ func (a *Controller) pressDispute(g *group) (ask bool) {
 		return false
 	}
 	pause := max(time.Duration(now-v.began), requestPauseMin)
-	v.askAt = now + int64(min(pause, cmp.Or(a.c.HashInterval, hashInterval)))
+	v.askAt = now + int64(min(pause, a.c.HashInterval))
 	return true
 }
 

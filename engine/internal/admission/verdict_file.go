@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"path/filepath"
 	"sync"
-	"time"
 
 	"go.uber.org/atomic"
 
@@ -29,7 +28,7 @@ const (
 	confirmedHeader   = "confirmed 1 %08x"
 	confirmedBytesMax = 1 << 20
 
-	saveInterval = 2 * time.Second // limits the syncs, because the groups are confirmed one by one
+	savesPerRound = 2 // of hashes; it limits the syncs, because the groups are confirmed one by one
 )
 
 // stored is the part of a verdict that survives a restart.
@@ -100,7 +99,7 @@ func headerOf(line []byte) []byte {
 func (a *Controller) saveVerdictsIfDue(now int64) {
 	v := &a.verdicts
 	if v.unsaved.Load() && (now >= v.saveAt || v.disputes.Load() > 0) {
-		v.saveAt = now + int64(saveInterval)
+		v.saveAt = now + int64(a.c.HashInterval)/savesPerRound
 		a.saveVerdicts()
 	}
 }

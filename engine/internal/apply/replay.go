@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"go.uber.org/atomic"
+
 	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 )
@@ -11,6 +13,8 @@ import (
 // Replay checks that the log leads to the last hash that was confirmed in an earlier run. If all nodes restart with an edited
 // build, no peer could tell that it has rewritten the past.
 type Replay struct {
+	Passed atomic.Bool // the hashes were compared, and equal; the simulator counts that
+
 	a          *Applier
 	want       health.Sample // its slot is 0 if there is nothing to check
 	file       string        // holds want
@@ -47,7 +51,11 @@ func (r *Replay) check() error {
 		return nil
 	}
 	got, ok := r.sample()
-	if !ok || got.Results != r.want.Results || got.Hash == r.want.Hash {
+	if !ok || got.Results != r.want.Results { // a build may add or drop a Hasher
+		return nil
+	}
+	if got.Hash == r.want.Hash {
+		r.Passed.Store(true)
 		return nil
 	}
 	return fmt.Errorf("engine: this build computes another state or other results from the log than the previous run did, by "+

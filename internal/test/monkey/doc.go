@@ -7,7 +7,7 @@
 //  1. No acknowledged write is lost or read stale, unless a command warned of that beforehand.
 //  2. No client gets acknowledgements from two diverged histories.
 //  3. If status exits with 0, stopping any one node leaves the cluster writable.
-//  4. No process panics, and following the printed advice makes the cluster healthy.
+//  4. No process panics or finds differing states, and following the printed advice makes the cluster healthy.
 //
 // Properties 1 and 2 are checked after every step, through every running process. Property 3 is checked after every
 // step by pausing one node, and at the end by restarting each node in turn. For property 4, the operator undoes a

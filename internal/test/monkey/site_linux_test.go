@@ -174,6 +174,9 @@ func (o *output) String() string {
 
 var crash = regexp.MustCompile(`(?ms)^(panic|fatal error): .{0,1000}`)
 
+// falseAlarm matches what a node logs when it finds another state. All builds compute the same one.
+var falseAlarm = regexp.MustCompile(`.*(differ from this node's|computes another state).*`)
+
 func (s *site) spawn(binary string, args ...string) *process {
 	p := &process{cmd: exec.Command(binary, args...), done: make(chan struct{})}
 	p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = s.dir, &p.stdout, &p.stderr
@@ -188,6 +191,9 @@ func (s *site) spawn(binary string, args ...string) *process {
 		_ = p.cmd.Wait()
 		if trace := crash.FindString(p.stderr.String()); trace != "" {
 			s.report(4, "paxbench %s crashed:\n%s", strings.Join(args, " "), trace)
+		}
+		if line := falseAlarm.FindString(p.stderr.String()); line != "" {
+			s.report(4, "paxbench %s raised a false alarm:\n%s", strings.Join(args, " "), line)
 		}
 	}()
 	return p
