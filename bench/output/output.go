@@ -16,7 +16,8 @@ func Write(path string, data []byte) error { return outfile.Write(path, data) }
 // Copy writes all of src to path. If it creates the file, the permissions are mode before the umask.
 func Copy(path string, src io.Reader, mode fs.FileMode) error { return outfile.Copy(path, src, mode) }
 
-// Replace is like Copy, but other hard links to the file keep the old contents.
+// Replace is like Copy, but fails unless it can replace a regular file atomically. Other hard links to the file keep the
+// old contents.
 func Replace(path string, src io.Reader, mode fs.FileMode) error {
 	return outfile.Replace(path, src, mode)
 }

@@ -21,7 +21,7 @@ type destination struct {
 	info fs.FileInfo // nil if the file does not exist yet
 	mode fs.FileMode // permissions to create the file with
 
-	keepLinks bool // other hard links to the file get the new contents too
+	atomic bool // a regular file must be replaced, and never overwritten
 }
 
 // resolve follows the symbolic links in path. It returns an error if the destination cannot take output.

@@ -27,18 +27,20 @@ const readerLimit = 10 * time.Second
 // Write writes data to path.
 func Write(path string, data []byte) error { return Copy(path, bytes.NewReader(data), 0o644) }
 
-// Copy writes all of src to path. If it creates the file, the permissions are mode before the umask.
-func Copy(path string, src io.Reader, mode fs.FileMode) error { return copyTo(path, src, mode, true) }
+// Copy writes all of src to path. If it creates the file, the permissions are mode before the umask. It overwrites a file
+// that has other hard links or cannot be replaced, so a kill may then leave that file damaged.
+func Copy(path string, src io.Reader, mode fs.FileMode) error { return copyTo(path, src, mode, false) }
 
-// Replace is like Copy, but other hard links to the file keep the old contents. Such a file can then be replaced
-// atomically too.
+// Replace is like Copy, but fails unless it can replace a regular file atomically. Other hard links to the file keep the
+// old contents.
 func Replace(path string, src io.Reader, mode fs.FileMode) error {
-	return copyTo(path, src, mode, false)
+	return copyTo(path, src, mode, true)
 }
 
-func copyTo(path string, src io.Reader, mode fs.FileMode, keepLinks bool) error {
+func copyTo(path string, src io.Reader, mode fs.FileMode, atomic bool) error {
 	p, err := resolve(path)
-	p.mode, p.keepLinks = mode, keepLinks
+	p.mode = mode
+	p.atomic = atomic
 	if err == nil {
 		err = p.write(src)
 	}
@@ -75,7 +77,7 @@ func copyAndClose(f *os.File, src io.Reader) error {
 }
 
 // replace writes a temporary file and renames it to p.path. If hard links, permissions or a mount prevent that, it
-// copies the temporary file over the existing file.
+// copies the temporary file over the existing file, unless p.atomic is set.
 func (p *destination) replace(src io.Reader) error {
 	exists := p.info != nil
 	mode := p.mode
@@ -83,18 +85,25 @@ func (p *destination) replace(src io.Reader) error {
 		mode = 0o600 // the existing file may be private
 	}
 	f, err := createTemp(p.path, mode)
-	rename := err == nil
-	if err != nil && exists { // only the file is writable, not its directory
+	if err != nil && !exists {
+		return err
+	}
+	if err == nil {
+		defer discardTemp(f)
+	}
+	if err == nil && exists {
+		err = p.inherit(f)
+	}
+	if err != nil && p.atomic {
+		return notReplaceable(err)
+	}
+	linked := exists && p.info.Sys().(*syscall.Stat_t).Nlink > 1
+	rename := err == nil && (p.atomic || !linked)
+	if f == nil { // only the file is writable, not its directory
 		if f, err = os.CreateTemp("", "paxbench-*.tmp"); err != nil {
 			return p.overwriteFromMemory(src)
 		}
-	}
-	if err != nil {
-		return err
-	}
-	defer discardTemp(f)
-	if exists && rename {
-		rename = !(p.keepLinks && p.info.Sys().(*syscall.Stat_t).Nlink > 1) && p.inherit(f) == nil
+		defer discardTemp(f)
 	}
 	size, err := io.Copy(f, src)
 	if err == nil {
@@ -104,14 +113,21 @@ func (p *destination) replace(src io.Reader) error {
 		return err
 	}
 	if rename {
-		if err = os.Rename(f.Name(), p.path); err == nil {
+		switch err := os.Rename(f.Name(), p.path); {
+		case err == nil:
 			return syncDir(filepath.Dir(p.path))
-		}
-		if !exists { // an existing file may be bind-mounted into a container, and can still be overwritten
+		case !exists:
 			return err
-		}
+		case p.atomic:
+			return notReplaceable(err)
+		} // the file may be bind-mounted into a container, and can still be overwritten
 	}
 	return p.overwrite(f, size)
+}
+
+func notReplaceable(cause error) error {
+	return fmt.Errorf("the file is unchanged, because it cannot be replaced in one step (%w): name a new file, or a file "+
+		"of your own that is not a mount point, in a directory that you may write to", cause)
 }
 
 // syncDir makes a rename in dir durable. It succeeds if the directory is unreadable or cannot be synced at all.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -295,4 +296,33 @@ func TestFailureKeepsFile(t *testing.T) {
 	want(t, at("a"), "new")
 	want(t, at("hard"), "short")
 	wantFiles(t, dir, "a", "hard", "single", "soft")
+}
+
+// A kill during an overwrite would destroy the only good copy, so Replace must fail if it cannot rename.
+func TestReplaceNeverOverwrites(t *testing.T) {
+	if os.Getuid() == 0 { // root may write to any directory
+		cmd := exec.Command("/proc/self/exe", "-test.run", t.Name())
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 61001, NoSetGroups: true}}
+		cmd.Dir = "/"
+		cmd.Env = []string{}
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("%v\n%s", err, out)
+		}
+		return
+	}
+	dir := t.TempDir()
+	path := filepath.Join(dir, "a")
+	put(t, path, "good", 0o600)
+	if err := os.Chmod(dir, 0o500); err != nil {
+		t.Fatal(err)
+	}
+	defer os.Chmod(dir, 0o700)
+	if err := Replace(path, strings.NewReader("new"), 0o600); !errors.Is(err, fs.ErrPermission) {
+		t.Errorf("in a read-only directory: %v", err)
+	}
+	want(t, path, "good")
+	if err := Write(path, []byte("results")); err != nil {
+		t.Error(err)
+	}
+	want(t, path, "results")
 }
