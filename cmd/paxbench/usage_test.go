@@ -303,8 +303,25 @@ func TestPrecedence(t *testing.T) {
 	}
 }
 
-// TestKubernetesVariables checks that the service variables that Kubernetes adds to every pod cause no warnings, while
-// mistyped settings still do.
+// A write must not run without a condition that the environment gives, nor a node without a mistyped setting.
+func TestUnusedVariableIsRefused(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ variable, line, want string }{
+		{"PAXBENCH_IF_VERSION=1", "kv put k v", "give --if-version on the command line"},
+		{"PAXBENCH_IF_VERSION=", "kv delete k", "give --if-version on the command line"},
+		{"PAXBENCH_TTL=1s", "kv put k v", "give --ttl on the command line"},
+		{"PAXBENCH_ABSNET=true", "kv put k v", `did you mean "PAXBENCH_ABSENT"`},
+		{"PAXBENCH_HOLD_UPGARDE=true", "serve", `did you mean "PAXBENCH_HOLD_UPGRADE"`},
+	} {
+		code, _, errs := call([]string{c.variable}, strings.Fields(c.line+" --print-config")...)
+		if code != exitUsage || !strings.Contains(errs, c.want) {
+			t.Errorf("%s %s: exit %d: %s", c.variable, c.line, code, errs)
+		}
+	}
+}
+
+// TestKubernetesVariables checks that the variables that Kubernetes and Docker's links add to a container neither stop a
+// node nor cause warnings, while mistyped settings still do.
 func TestKubernetesVariables(t *testing.T) {
 	t.Parallel()
 	var env []string
@@ -317,7 +334,11 @@ func TestKubernetesVariables(t *testing.T) {
 				service+port+"_ADDR=10.0.0.1")
 		}
 	}
-	if code, _, errs := call(env, "version"); code != exitOK || errs != "" {
+	env = append(env, "PAXBENCH_NAME=/web/paxbench", "PAXBENCH_1_ENV_LANG=C", "PAXBENCH_PORT_7001_TCP_PORT_END=7003")
+	if code, _, errs := call(env, "serve", "--print-config"); code != exitOK || errs != "" {
+		t.Errorf("exit %d: %s", code, errs)
+	}
+	if code, _, errs := call([]string{"PAXBENCH_PORT=7001"}, "serve", "--print-config"); code != exitOK {
 		t.Errorf("exit %d: %s", code, errs)
 	}
 	code, out, errs := call(append(env, "PAXBENCH_PORT=7001", "PAXBENCH_WINDOWS=8", "PAXBENCH_WINDOW=9"), "run",

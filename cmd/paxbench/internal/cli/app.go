@@ -114,17 +114,9 @@ measurement, 7 something needs attention, 8 the cluster accepts no writes, 9 no 
 		SilenceUsage:  true,
 		Args:          NoSuchCommand,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-		PersistentPreRun: func(cmd *cobra.Command, _ []string) {
+		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			a.Cmd = cmd
-			known := []string{"config", "max-input-mib"} // the second is bounded.LimitVariable
-			for _, sub := range Commands(cmd.Root()) {
-				for _, name := range SettingNames(sub.Flags()) {
-					known = append(known, spellings(sub.Flags().Lookup(name))...)
-				}
-			}
-			for _, warning := range unknownEnv(a.Environ, known) {
-				a.Warnf("%s", warning)
-			}
+			return a.checkEnv(cmd)
 		},
 	}
 	root.SetOut(a.Out)
