@@ -35,16 +35,16 @@ const settleTime = 100 * time.Millisecond
 
 // Run runs cmd, and passes signals on to it. When held ends, Run sends it SIGTERM, and SIGKILL after grace.
 //
-// The signals also go to the command's children, and those do not outlive it; see child.Tree. If the command shares a
-// terminal with this process, child.Foreground applies instead, and they outlive a command that got no signal. Run warns
-// of processes that it may not signal.
+// The signals also go to the command's children; see child.Tree, or child.Foreground if the command shares a terminal with
+// this process. When the command has exited, Run kills the jobs that it has left behind, and waits for those that it may
+// not signal.
 func Run(held context.Context, cmd *exec.Cmd, terminal bool, signals <-chan os.Signal, grace time.Duration,
 	warnf func(format string, args ...any)) error {
+	mark := "PAXLOCK_" + rand.Text() + "=1" // it identifies the descendants outside the command's process group, on Linux
+	cmd.Env = append(cmd.Environ(), mark)
 	scope, interrupted := child.Tree, false
 	if terminal {
-		// The command has no process group of its own, so a variable marks its descendants for a guard, on Linux.
-		mark := "PAXLOCK_" + rand.Text() + "=1"
-		scope, cmd.Env = child.Foreground, append(cmd.Environ(), mark)
+		scope = child.Foreground
 		// One search would miss a process that is being forked, or one in execve, whose environment reads as empty.
 		script := "for pause in 0.01 0.02 0.05 0.2 0; do kill -9 $(grep -lsF " + mark +
 			" /proc/[0-9]*/environ | cut -d/ -f3 | grep -vx $$); sleep $pause; done"
@@ -71,7 +71,8 @@ func Run(held context.Context, cmd *exec.Cmd, terminal bool, signals <-chan os.S
 	for lost := held.Done(); ; {
 		select {
 		case <-p.Exited():
-			others.checkGone(p)
+			killJobs(mark)
+			others.await(held, p, signals)
 			return p.Wait()
 		case <-poll:
 			others.poll(p)

@@ -5,6 +5,7 @@ package lockrun
 import (
 	"bufio"
 	"context"
+	"errors"
 	"io"
 	"os"
 	"os/exec"
@@ -12,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // script says when its child runs. The child holds the output open for much longer than a test may take.
@@ -64,6 +67,27 @@ func TestChildrenEnd(t *testing.T) {
 	}
 }
 
+// A job that the command leaves behind would run beside the next holder. The output ends only when the job has ended.
+func TestBackgroundJobEnds(t *testing.T) {
+	for _, terminal := range []bool{false, true} {
+		for _, script := range []string{"sleep 60 &", "timeout 60 sh -c 'kill $0; exec sleep 60' $$ & trap exit TERM; wait"} {
+			r, w, err := os.Pipe()
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer r.Close()
+			cmd := exec.Command("sh", "-c", script)
+			cmd.Stdout = w
+			_ = Run(t.Context(), cmd, terminal, nil, time.Second, t.Errorf)
+			w.Close()
+			_ = r.SetDeadline(time.Now().Add(10 * time.Second))
+			if _, err := io.ReadAll(r); err != nil {
+				t.Errorf("%s (terminal: %t): the job still runs: %v", script, terminal, err)
+			}
+		}
+	}
+}
+
 // TestLateChildEnds lets a child appear only after the guard's first search, as one does that is in execve at that time.
 func TestLateChildEnds(t *testing.T) {
 	grep, err := exec.LookPath("grep")
@@ -107,21 +131,35 @@ exec ` + grep + ` "$@"`
 	}
 }
 
-// A command under sudo cannot be stopped. Its holder must say so while the command runs.
-func TestWarnsOfAnotherUser(t *testing.T) {
+// A command under sudo cannot be stopped. Its holder must say so while the command runs, and must keep the lock until
+// the command's background job has ended too.
+func TestWaitsForAnotherUser(t *testing.T) {
 	as := func(user uint32, cmd *exec.Cmd) *exec.Cmd {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: user, NoSetGroups: true}}
 		cmd.Dir = "/"
 		return cmd
 	}
 	if os.Getenv("TEST_HOLDER") != "" {
-		cmd := as(61002, exec.Command("/bin/cat"))
-		in, err := cmd.StdinPipe()
-		if err != nil {
+		cmd := as(61002, exec.Command("/bin/sh", "-c", "(read line <&3; sleep 1; echo done >&4) & echo >&4; read line"))
+		in, errIn := cmd.StdinPipe()
+		gate, open, errGate := os.Pipe()
+		r, w, errOut := os.Pipe()
+		if err := errors.Join(errIn, errGate, errOut); err != nil {
 			t.Fatal(err)
 		}
-		if err := Run(t.Context(), cmd, false, nil, time.Second, func(string, ...any) { in.Close() }); err != nil {
-			t.Error(err)
+		cmd.ExtraFiles = []*os.File{gate, w}
+		warnings := 0
+		_ = Run(t.Context(), cmd, false, nil, time.Second, func(string, ...any) {
+			warnings++
+			if warnings > 1 { // the command has exited
+				open.Close()
+				return
+			}
+			_, _ = r.Read(make([]byte, 1)) // the job has started
+			time.AfterFunc(2*unreachablePoll, func() { in.Close() })
+		})
+		if n, err := unix.Poll([]unix.PollFd{{Fd: int32(r.Fd()), Events: unix.POLLIN}}, 0); n != 1 {
+			t.Errorf("the lock is released while the job runs (%v)", err)
 		}
 		return
 	}
