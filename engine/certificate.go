@@ -22,6 +22,6 @@ type CertificateStatus struct {
 }
 
 // ReloadCertificate checks immediately for a renewed certificate in Config.TLS; see certs.Files. The node also does
-// this once a second. The error says why the renewal was refused, or why the certificate in use is invalid. Established
-// connections are not affected. Without TLS, ReloadCertificate does nothing.
+// this once a second. The error says why the renewal was refused, or why the certificate in use is invalid. Without
+// TLS, ReloadCertificate does nothing.
 func (n *Node) ReloadCertificate() error { return n.certificate.Reload() }

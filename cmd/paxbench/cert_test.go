@@ -3,13 +3,17 @@ package main
 import (
 	"cmp"
 	"crypto/tls"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 )
@@ -139,4 +143,70 @@ func TestServeRefusesBadRenewal(t *testing.T) {
 			t.Errorf("the log lacks %q:\n%s", want, s.log)
 		}
 	}
+}
+
+// A node withdraws its trust in an authority. The clients and the peer that have certificates from it must lose their open
+// connections, or they would go on reading the store.
+func TestWithdrawnAuthorityClosesConnections(t *testing.T) {
+	t.Parallel()
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	kept, withdrawn, addrs := t.TempDir(), t.TempDir(), freeAddrs(t, 3)
+	var authorities [][]byte
+	for _, dir := range []string{kept, withdrawn} {
+		if code, _, errs := call(nil, "cert", "--dir", dir, "--hosts", "127.0.0.1"); code != exitOK {
+			t.Fatal(errs)
+		}
+		text, err := os.ReadFile(dir + "/ca.crt")
+		check(err)
+		authorities = append(authorities, text)
+	}
+	for _, dir := range []string{kept, withdrawn} {
+		check(os.WriteFile(dir+"/ca.crt", slices.Concat(authorities...), 0o600))
+	}
+	peers := "1=" + addrs[0] + ",2=" + addrs[1]
+	startServer(t, serveArgs(1, kept+"/data", peers, "--bootstrap", "--tls", kept+"/node-1", "--kv-http", addrs[2])...)
+	startServer(t, serveArgs(2, withdrawn+"/data", peers, "--bootstrap", "--tls", withdrawn+"/node-2")...)
+	writes := func() bool {
+		code, _, _ := spawn(t, "kv", "put", "k", "v", "--targets", addrs[0], "--cluster-id", "7", "--timeout", "2s",
+			"--tls", kept+"/client-write")
+		return code == exitOK
+	}
+	testcluster.Eventually(t, "the cluster takes writes", writes)
+
+	dial := func(dir string) (*client.Node, *tls.Config) {
+		config, err := certs.Beside(dir + "/client-read").Load()
+		check(err)
+		conn, err := client.NodeConfig{Addr: addrs[0], Cluster: 7, TLS: config}.Dial(t.Context())
+		check(err)
+		t.Cleanup(func() { conn.Close() })
+		_, err = conn.Welcome(t.Context())
+		check(err)
+		return conn, config
+	}
+	good, _ := dial(kept)
+	bad, config := dial(withdrawn)
+	web := http.Client{Transport: &http.Transport{TLSClientConfig: config}, Timeout: 30 * time.Second}
+	watch, err := web.Get("https://" + addrs[2] + "/v1/watch")
+	check(err)
+	defer watch.Body.Close()
+	if watch.StatusCode != http.StatusOK {
+		t.Fatal(watch.Status)
+	}
+
+	check(os.WriteFile(kept+"/ca.crt", authorities[0], 0o600))
+	if _, err := io.Copy(io.Discard, watch.Body); os.IsTimeout(err) {
+		t.Error("the watch over HTTP goes on")
+	}
+	testcluster.Eventually(t, "the client is disconnected", func() bool {
+		_, err := bad.Welcome(t.Context())
+		return err != nil
+	})
+	testcluster.Eventually(t, "the peer is disconnected", func() bool { return !writes() })
+	_, err = good.Welcome(t.Context())
+	check(err)
 }

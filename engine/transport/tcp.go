@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/internal/base/budget"
 	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/internal/base/openfiles"
@@ -208,6 +209,9 @@ func (t *TCP) Serve(h func(from wire.NodeID, f *wire.Buffer)) error {
 	}()
 	go t.accept()
 	go t.watchLinks()
+	if t.c.TLS != nil {
+		t.running.Go(func() { certs.Recheck(t.ctx, t.c.TLS, t.c.Logger, t.tlsConns) })
+	}
 	return nil
 }
 

@@ -111,6 +111,31 @@ func (t *TCP) dialPeer(ctx context.Context, d *net.Dialer, end string, id wire.N
 	return nil, fmt.Errorf("transport: TLS: %w", err)
 }
 
+// tlsConns returns the open connections that use TLS.
+func (t *TCP) tlsConns() (accepted, dialed []*tls.Conn) {
+	for _, l := range *t.links.Load() {
+		if c := l.current(); c != nil {
+			dialed = appendTLS(dialed, c.raw)
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, c := range t.peersIn {
+		accepted = appendTLS(accepted, c.in.raw)
+	}
+	for c := range t.clients {
+		accepted = appendTLS(accepted, c.raw)
+	}
+	return accepted, dialed
+}
+
+func appendTLS(conns []*tls.Conn, c net.Conn) []*tls.Conn {
+	if secured, ok := c.(*tls.Conn); ok {
+		return append(conns, secured)
+	}
+	return conns
+}
+
 // ErrNoTLS means that the client is configured for TLS but the node is not.
 var ErrNoTLS = errors.New("does not use TLS: leave the certificate out (--tls), or give the node one")
 

@@ -79,7 +79,7 @@ func (w *Watch) Reload() error {
 	}
 	switch {
 	case now.Problem != nil && (was.Problem == nil || !now.Certificate.Equal(was.Certificate)):
-		w.n.Log.Error("the certificate in use is invalid, so new connections fail: renew it", "err", now.Problem)
+		w.n.Log.Error("the certificate in use is invalid, so connections fail: renew it", "err", now.Problem)
 	case now.Problem != nil || now.Refused != nil:
 	case was.Refused != nil || !now.Certificate.Equal(was.Certificate) ||
 		!slices.EqualFunc(now.Trusted, was.Trusted, (*x509.Certificate).Equal):

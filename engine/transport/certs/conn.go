@@ -9,7 +9,9 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"syscall"
+	"time"
 )
 
 // resolve returns the configuration for one connection: the result of c.GetConfigForClient if there is one, and
@@ -68,7 +70,7 @@ func Server(ctx context.Context, raw net.Conn, c *tls.Config) (*tls.Conn, Identi
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, Identity{}, err
 	}
-	who, err := checkPeer(conn.ConnectionState(), c, cmp.Or(c.ClientCAs, c.RootCAs))
+	who, err := checkPeer(conn.ConnectionState(), c, clientAuthority(c))
 	return conn, who, err
 }
 
@@ -82,15 +84,41 @@ func Client(ctx context.Context, raw net.Conn, c *tls.Config) (*tls.Conn, Identi
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, Identity{}, err
 	}
-	who, err := checkPeer(conn.ConnectionState(), c, cmp.Or(c.RootCAs, c.ClientCAs))
+	who, err := checkPeer(conn.ConnectionState(), c, serverAuthority(c))
 	return conn, who, err
 }
 
+// clientAuthority returns the pool that verifies the side that has dialed.
+func clientAuthority(c *tls.Config) *x509.CertPool { return cmp.Or(c.ClientCAs, c.RootCAs) }
+
+// serverAuthority returns the pool that verifies the side that has accepted.
+func serverAuthority(c *tls.Config) *x509.CertPool { return cmp.Or(c.RootCAs, c.ClientCAs) }
+
 // checkPeer verifies the other side's certificate, and then passes the verified chains to the callbacks of c.
 func checkPeer(s tls.ConnectionState, c *tls.Config, authority *x509.CertPool) (Identity, error) {
-	var err error
-	if s.VerifiedChains, err = verifyChain(s.PeerCertificates, authority); err != nil {
+	p := peer{state: s}
+	if err := p.verify(c, authority); err != nil {
 		return Identity{}, err
+	}
+	return IdentityOf(s.PeerCertificates[0])
+}
+
+// peer is the other side of a connection. It remembers the verified chains, because checking signatures is slow.
+type peer struct {
+	state     tls.ConnectionState
+	authority *x509.CertPool // the pool that state.VerifiedChains lead to
+	until     time.Time      // when the first certificate in those chains expires; zero before the first verification
+}
+
+func (p *peer) verify(c *tls.Config, authority *x509.CertPool) error {
+	s := &p.state
+	var err error
+	if authority != p.authority || time.Now().After(p.until) {
+		if s.VerifiedChains, err = verifyChain(s.PeerCertificates, authority); err != nil {
+			return err
+		}
+		p.authority = authority
+		p.until = slices.MinFunc(slices.Concat(s.VerifiedChains...), byExpiry).NotAfter
 	}
 	if c.VerifyPeerCertificate != nil {
 		var raw [][]byte
@@ -100,13 +128,15 @@ func checkPeer(s tls.ConnectionState, c *tls.Config, authority *x509.CertPool) (
 		err = c.VerifyPeerCertificate(raw, s.VerifiedChains)
 	}
 	if err == nil && c.VerifyConnection != nil {
-		err = c.VerifyConnection(s)
+		err = c.VerifyConnection(*s)
 	}
 	if leaf := s.PeerCertificates[0]; err != nil {
-		return Identity{}, fmt.Errorf("certs: the certificate of %q was rejected: %w", leaf.Subject.CommonName, err)
+		return fmt.Errorf("certs: the certificate of %q was rejected: %w", leaf.Subject.CommonName, err)
 	}
-	return IdentityOf(s.PeerCertificates[0])
+	return nil
 }
+
+func byExpiry(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }
 
 // IsPlain reports whether a handshake failed because the other side answered with something other than TLS.
 func IsPlain(err error) bool {

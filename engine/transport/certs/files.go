@@ -29,8 +29,8 @@ const reloadInterval = time.Second
 // certificate can be renewed without a restart. To renew, write the key first or replace both files at once.
 //
 // A renewed certificate must be currently valid, and signed by an authority in the authority file. A node's certificate
-// must name the same node as before, and a client's must still be a client certificate. Otherwise the previous files
-// stay in use, and Inspect says why.
+// must name the same node as before, and a client's must still be a client certificate. Otherwise the previous one
+// stays in use, and Inspect says why. A readable authority file always takes effect.
 func (f Files) Load() (*tls.Config, error) {
 	text, err := f.read()
 	if err != nil {
@@ -141,6 +141,28 @@ func (s *source) inspect(in *inspection) *tls.Config {
 // contents, because a replaced file can have the same size and modification time. mu must be held.
 func (s *source) reload() error {
 	s.looked = time.Now()
+	err := s.renew()
+	if err != nil {
+		s.reloadAuthority()
+	}
+	return err
+}
+
+// reloadAuthority switches to the authority file alone. A bad renewal must not keep a withdrawn authority trusted.
+func (s *source) reloadAuthority() {
+	text := s.now.Load().text
+	authority, err := readFile(s.files.Authority)
+	if err != nil || string(authority) == text.authority {
+		return
+	}
+	text.authority = string(authority)
+	if next, err := s.files.parse(text); err == nil {
+		s.now.Store(next)
+	}
+}
+
+// renew switches to all three files, or to none.
+func (s *source) renew() error {
 	text, err := s.files.read()
 	if err != nil || text == s.now.Load().text {
 		return err

@@ -14,9 +14,10 @@
 // # Callbacks
 //
 // The VerifyPeerCertificate and VerifyConnection callbacks of a tls.Config run for every new connection, accepted or
-// dialed, and receive the verified chains. Use them to reject revoked certificates. GetConfigForClient supplies the
-// current configuration, and an error from it fails the connection. Unlike crypto/tls, this package also calls it
-// before dialing and to inspect the certificate. Only the Conn field of its argument is set then.
+// dialed, and receive the verified chains. A node runs them again once a second for each open connection, so they must be
+// fast. Use them to reject revoked certificates. GetConfigForClient supplies the current configuration, and an error from
+// it fails the connection. Unlike crypto/tls, this package also calls it before dialing, to inspect the certificate, and
+// to check an open connection. Only the fields Conn and ServerName of its argument may be set then.
 package certs
 
 import (

@@ -79,7 +79,7 @@ func Inspect(c *tls.Config, node wire.NodeID) Report {
 func (r *Report) Authority() (last *x509.Certificate) {
 	for _, chain := range r.Chains {
 		signers := chain[min(1, len(chain)-1):] // a self-signed certificate is its own authority
-		first := slices.MinFunc(signers, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+		first := slices.MinFunc(signers, byExpiry)
 		if last == nil || first.NotAfter.After(last.NotAfter) {
 			last = first
 		}

@@ -103,6 +103,24 @@ func TestBadRenewalIsRefused(t *testing.T) {
 	}
 }
 
+// An authority that was withdrawn must not stay trusted because the node's own new files are unusable.
+func TestAuthorityIsWithdrawnDespiteBadRenewal(t *testing.T) {
+	a, withdrawn := newAuthority(t), newAuthority(t)
+	files := issue(t, a, "own", Identity{Node: 1}, time.Hour)
+	client := must(issue(t, withdrawn, "client", Identity{Role: Read}, time.Hour).Load())
+	files.Authority += ".own"
+	install(t, files.Authority, filepath.Join(a.dir, "ca.crt"), filepath.Join(withdrawn.dir, "ca.crt"))
+	c := must(files.Load())
+	install(t, files.Authority, filepath.Join(a.dir, "ca.crt"))
+	install(t, files.Key)
+	if r := Inspect(c, 1); r.Refused == nil || r.Problem != nil {
+		t.Errorf("refused: %v, problem: %v", r.Refused, r.Problem)
+	}
+	if err, _ := connect(t, c, client); !errors.Is(err, ErrAuthority) {
+		t.Errorf("a client of the withdrawn authority: %v", err)
+	}
+}
+
 // TestRollover follows "Replace the authority" in docs/operate/security.md. Two nodes must accept each other after
 // every change to either node's files.
 func TestRollover(t *testing.T) {

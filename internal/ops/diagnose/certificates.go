@@ -15,8 +15,7 @@ const authorityNoticeMax = 60 * 24 * time.Hour
 // RolloverSteps refers to the procedure for replacing a certificate authority.
 const RolloverSteps = `"Replace the authority" in docs/operate/security.md`
 
-// certificateFindings returns the problems of a reachable member's certificate. Established connections hide these
-// problems until a node restarts.
+// certificateFindings returns the problems of a reachable member's certificate.
 func (s *Status) certificateFindings(m *Member) (all []Finding) {
 	add := func(bad bool, do, what string, args ...any) {
 		if bad {

@@ -9,8 +9,10 @@ package httpserver
 import (
 	"crypto/tls"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -55,11 +57,12 @@ type Server struct {
 
 	mu        sync.Mutex
 	idleSince map[net.Conn]time.Time // has all connections; the time is zero during a request
+	secured   map[*tls.Conn]bool     // the TLS connections that have begun a request, and thus finished the handshake
 }
 
 // Start runs h on l, with TLS if h has a TLSConfig. It sets h.ConnState and h.ConnContext, and wraps h.Handler.
 func Start(l net.Listener, h *http.Server, limits Limits) *Server {
-	s := &Server{http: h, limits: limits, idleSince: map[net.Conn]time.Time{}}
+	s := &Server{http: h, limits: limits, idleSince: map[net.Conn]time.Time{}, secured: map[*tls.Conn]bool{}}
 	s.listener = listener{l, s}
 	s.buffers = receiveBuffers{limit: limits.BufferGrowth, growth: map[net.Conn]int64{}}
 	h.ConnState = s.track
@@ -95,7 +98,15 @@ func (s *Server) Conns() int {
 	return len(s.idleSince)
 }
 
+// TLSConns returns the TLS connections that have been used, in the form that certs.Recheck needs.
+func (s *Server) TLSConns() (accepted, dialed []*tls.Conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.secured)), nil
+}
+
 func (s *Server) track(c net.Conn, state http.ConnState) {
+	secured, isTLS := c.(*tls.Conn)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch state {
@@ -103,7 +114,11 @@ func (s *Server) track(c net.Conn, state http.ConnState) {
 		s.idleSince[c] = time.Now()
 	case http.StateActive:
 		s.idleSince[c] = time.Time{}
+		if isTLS {
+			s.secured[secured] = true
+		}
 	default:
+		delete(s.secured, secured)
 		delete(s.idleSince, c)
 		s.buffers.forget(c)
 	}

@@ -1,12 +1,14 @@
 package nodehttp
 
 import (
+	"context"
 	"crypto/tls"
 	"log/slog"
 	"net/http"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/internal/base/budget"
 	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/internal/ops/httpserver"
@@ -37,7 +39,12 @@ func ServeKV(addr string, hosts []string, node *engine.Node, own *tls.Config, m 
 	if m != nil {
 		api.Register(m.labelled, running.Conns)
 	}
+	serving, stopped := context.WithCancel(context.Background())
+	if own != nil {
+		go certs.Recheck(serving, own, logger, running.TLSConns)
+	}
 	return func() {
+		defer stopped()
 		api.EndWatches()
 		running.Stop(kvhttp.RequestTimeout)
 	}, l.Addr().String(), nil
