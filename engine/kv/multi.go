@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"math"
+	"slices"
 
 	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
@@ -21,14 +22,16 @@ const MultiMax = 64
 // GuardKind identifies the condition that a guard checks.
 type GuardKind uint8
 
-// The kinds of guards. These numbers are stored in logs, so they must never change.
+// The kinds of guards. Zero is none of them, so that a guard whose Kind was forgotten is refused.
 const (
-	GuardPresent GuardKind = iota // the key has a value
-	GuardAbsent                   // the key has no value
-	GuardEquals                   // the key's value equals Value
-	GuardVersion                  // the key's version equals Version; see the package's section on versions
-	guardEnd
+	GuardAbsent  GuardKind = iota + 1 // the key has no value
+	GuardEquals                       // the key's value equals Value
+	GuardVersion                      // the key's version equals Version; see the package's section on versions
+	GuardPresent                      // the key has a value
 )
+
+// storedGuards lists the kinds by the numbers that they have in logs, so its order must never change.
+var storedGuards = []GuardKind{GuardPresent, GuardAbsent, GuardEquals, GuardVersion}
 
 // Guard is one condition of a multi. In a decoded guard, Key and Value alias the encoded command.
 type Guard struct {
@@ -40,15 +43,17 @@ type Guard struct {
 
 // AppendMulti appends a command that executes the list then if all guards hold, and the list otherwise if they don't.
 // Both lists contain encoded commands on single keys. A multi is malformed if it has more than MultiMax guards, or more
-// than MultiMax commands in a list, or a guard with a field that its kind does not use.
+// than MultiMax commands in a list, or a guard without a kind or with a field that its kind does not use.
 func AppendMulti(dst []byte, guards []Guard, then, otherwise [][]byte) []byte {
 	dst = append(dst, byte(OpMulti))
 	dst = binary.AppendUvarint(dst, uint64(len(guards)))
 	for _, g := range guards {
-		if g.Version != 0 && g.Kind != GuardVersion || len(g.Value) != 0 && g.Kind != GuardEquals {
-			g.Kind = math.MaxUint8 // no store knows this kind
+		stored := slices.Index(storedGuards, g.Kind)
+		unusedField := g.Version != 0 && g.Kind != GuardVersion || len(g.Value) != 0 && g.Kind != GuardEquals
+		if stored < 0 || unusedField {
+			stored = math.MaxUint8 // no store knows this kind
 		}
-		dst = append(dst, byte(g.Kind))
+		dst = append(dst, byte(stored))
 		dst = wire.AppendCommand(dst, g.Key)
 		switch g.Kind {
 		case GuardEquals:
@@ -93,14 +98,17 @@ func DecodeMultiResult(p []byte) (MultiResult, error) {
 // cutGuard splits a guard off p.
 func cutGuard(p []byte) (g Guard, rest []byte, ok bool) {
 	d := decode(p)
-	g.Kind, g.Key = GuardKind(d.Byte()), d.Bytes()
+	if stored := int(d.Byte()); stored < len(storedGuards) {
+		g.Kind = storedGuards[stored]
+	}
+	g.Key = d.Bytes()
 	switch g.Kind {
 	case GuardEquals:
 		g.Value = d.Bytes()
 	case GuardVersion:
 		g.Version = d.Uvarint()
 	}
-	return g, d.Rest, !d.Bad && g.Kind < guardEnd && len(g.Key) <= KeyBytesMax
+	return g, d.Rest, !d.Bad && g.Kind != 0 && len(g.Key) <= KeyBytesMax
 }
 
 // cutCount splits a count of at most MultiMax off p.

@@ -2,6 +2,7 @@ package kv
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 )
 
@@ -92,10 +93,11 @@ func TestMalformedMultiChangesNothing(t *testing.T) {
 		AppendMulti(nil, nil, [][]byte{put}, [][]byte{{99, 0}}),
 		AppendMulti(nil, nil, [][]byte{put}, [][]byte{nil}),
 		AppendMulti(nil, nil, [][]byte{put, AppendMulti(nil, nil, [][]byte{put}, nil)}, nil),
-		AppendMulti(nil, make([]Guard, MultiMax+1), [][]byte{put}, nil),
+		AppendMulti(nil, slices.Repeat([]Guard{{Kind: GuardPresent}}, MultiMax+1), [][]byte{put}, nil),
 		AppendMulti(nil, nil, repeat(put, MultiMax+1), nil),
-		AppendMulti(nil, []Guard{{Kind: guardEnd}}, [][]byte{put}, nil),
-		AppendMulti(nil, []Guard{{Key: make([]byte, KeyBytesMax+1)}}, [][]byte{put}, nil),
+		AppendMulti(nil, []Guard{{Kind: GuardPresent + 1}}, [][]byte{put}, nil),
+		AppendMulti(nil, []Guard{{Kind: GuardPresent, Key: make([]byte, KeyBytesMax+1)}}, [][]byte{put}, nil),
+		{byte(OpMulti), 1, 4, 1, 'a', 0, 0}, // no guard is stored as 4
 		append(bytes.Clone(good), 0),
 	}
 	for n := 1; n < len(good); n++ {
@@ -143,5 +145,15 @@ func TestMultiWithoutSpaceIsNotExecuted(t *testing.T) {
 	}
 	if v, _ := (Result{Value: lookup(t, m, []byte("n")).Value}).Int(); v != MultiMax+1 {
 		t.Errorf("the counter is at %d, want %d", v, MultiMax+1)
+	}
+}
+
+// Logs hold the kinds of guards, so their numbers must not follow the constants.
+func TestStoredGuardKinds(t *testing.T) {
+	for stored, kind := range []GuardKind{GuardPresent, GuardAbsent, GuardEquals, GuardVersion} {
+		p := AppendMulti(nil, []Guard{{Kind: kind}}, nil, nil)[2:]
+		if g, _, ok := cutGuard(p); int(p[0]) != stored || !ok || g.Kind != kind {
+			t.Errorf("kind %d is stored as %d, and read as %d", kind, p[0], g.Kind)
+		}
 	}
 }

@@ -78,7 +78,7 @@ func randomCommand(r *rand.Rand, kinds int) []byte {
 	case 5:
 		return key // usually malformed
 	}
-	guard := kv.Guard{Kind: kv.GuardKind(r.IntN(4)), Key: key, Value: value(), Version: r.Uint64N(3)}
+	guard := kv.Guard{Kind: kv.GuardKind(1 + r.IntN(4)), Key: key, Value: value(), Version: r.Uint64N(3)}
 	return kv.AppendMulti(nil, []kv.Guard{guard}, [][]byte{randomCommand(r, 5), randomCommand(r, 5)},
 		[][]byte{randomCommand(r, 5)})
 }

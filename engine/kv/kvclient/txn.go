@@ -83,8 +83,8 @@ func (c *Client) Txn(ctx context.Context, t Txn) (result TxnResult, err error) {
 	}
 	cmd := kv.AppendMulti(nil, t.If, lists[0], lists[1])
 	if _, ok := kv.DecodeCommand(cmd); !ok {
-		return result, fmt.Errorf("%w: it may have %d conditions, and as many operations in each branch; a condition "+
-			"with Version needs Kind kv.GuardVersion, and one with Value needs kv.GuardEquals", ErrTxn, kv.MultiMax)
+		return result, fmt.Errorf("%w: it may have %d conditions, and as many operations in each branch; each condition "+
+			"needs a Kind: kv.GuardVersion if it has a Version, and kv.GuardEquals if it has a Value", ErrTxn, kv.MultiMax)
 	}
 	g, _ := c.groupOf(keys[0])
 	r, err := doWrite(ctx, g, c.id, cmd)

@@ -19,7 +19,7 @@ func TestVersionIsNeverIgnored(t *testing.T) {
 		appendPut("k", nil, PutOptions{IfVersion: true, Version: stale})) {
 		t.Errorf("the put has no condition: %q", p)
 	}
-	for _, g := range []kv.Guard{{Version: stale}, {Value: []byte("v")}, {Kind: kv.GuardEquals, Version: stale}} {
+	for _, g := range []kv.Guard{{Version: 0}, {Version: stale}, {Value: []byte("v")}, {Kind: kv.GuardEquals, Version: stale}} {
 		if _, err := c.Txn(ctx, Txn{If: []kv.Guard{g}}); !errors.Is(err, ErrTxn) {
 			t.Errorf("%+v: %v", g, err)
 		}
