@@ -280,7 +280,7 @@ func (f *diskFS) Rename(from, to string) error {
 	if err := f.Mem.Rename(from, to); err != nil {
 		return err
 	}
-	if to == f.d.wal+"/identity.lost" && !f.d.copied {
+	if from == f.d.wal+"/identity" && !f.d.copied {
 		f.d.w.proc(f.d.id).noteLogSetAside()
 	}
 	if strings.HasPrefix(filepath.Base(to), "seg-") {

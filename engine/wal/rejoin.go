@@ -5,22 +5,18 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/aside"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
 
-// lostSuffix is appended to the names of files that Rejoin or Repair has moved aside. No node reads these files. An
-// operator may inspect and remove them.
-const lostSuffix = ".lost"
-
 // Rejoin replaces a lost or corrupt log with an empty one that is marked as having lost records (see Log.Suspect and
 // Log.Lost). The node then restarts under its old ID, but does not vote until it has recovered its state from its
 // peers. The why argument is the reason that Log.Suspect will return. c.Members is required. The old files are kept
-// with the suffix .lost, replacing any files from an earlier Rejoin.
+// with the suffix .lost, and with a number before it if earlier ones exist. No node reads them.
 //
 // The order of the steps makes Rejoin crash-safe. First the mark (a file named "suspect") is made durable, so that it
 // applies to any log opened later. Then the identity file is moved aside before the segments, so that a partial log is
@@ -59,14 +55,11 @@ func rejoin(c *Config, why string) error {
 	if err != nil {
 		return fmt.Errorf("wal: list: %w", err)
 	}
-	// Remove the .lost files of an earlier Rejoin, so that they do not pile up. Keep them if the identity file is
-	// missing, because this call may then be finishing an interrupted Rejoin.
-	if slices.Contains(names, identityName) {
-		for _, n := range names {
-			if strings.HasSuffix(n, lostSuffix) {
-				if err := c.FS.Remove(filepath.Join(c.Dir, n)); err != nil {
-					return fmt.Errorf("wal: rejoin: remove old .lost file: %w", err)
-				}
+	// The spares of an earlier Rejoin are large, and hold only records that a snapshot had replaced.
+	for _, n := range names {
+		if strings.HasPrefix(n, sparePrefix) && strings.HasSuffix(n, aside.Suffix) {
+			if err := c.FS.Remove(filepath.Join(c.Dir, n)); err != nil {
+				return fmt.Errorf("wal: rejoin: remove an old spare: %w", err)
 			}
 		}
 	}
@@ -131,14 +124,15 @@ func checkVersions(fsys FS, dir string) error {
 	return nil
 }
 
-// moveAside durably renames the matching files by appending lostSuffix.
+// moveAside durably renames those of the directory's names that match.
 func moveAside(c *Config, names []string, match func(string) bool) error {
+	suffix := aside.NextSuffix(names)
 	for _, n := range names {
 		if !match(n) {
 			continue
 		}
 		path := filepath.Join(c.Dir, n)
-		if err := c.FS.Rename(path, path+lostSuffix); err != nil {
+		if err := c.FS.Rename(path, path+suffix); err != nil {
 			return fmt.Errorf("wal: move aside: %w", err)
 		}
 	}

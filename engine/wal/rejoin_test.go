@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/aside"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -164,7 +165,7 @@ func TestRejoinRefuses(t *testing.T) {
 	if err := Rejoin(c, "why"); err != nil {
 		t.Fatal(err)
 	}
-	if aside, err := vfs.ReadFile(r.m, segmentFile(4)+lostSuffix); err != nil || len(aside) != len(before) {
+	if aside, err := vfs.ReadFile(r.m, segmentFile(4)+aside.Suffix); err != nil || len(aside) != len(before) {
 		t.Errorf("put aside: %d bytes of %d, %v", len(aside), len(before), err)
 	}
 	c.Bootstrap = true
@@ -177,46 +178,45 @@ func TestRejoinRefuses(t *testing.T) {
 	}
 }
 
-// TestRejoinKeepsOneLogAside checks that each Rejoin removes the .lost files of the previous one, so that they cannot
-// fill the disk.
-func TestRejoinKeepsOneLogAside(t *testing.T) {
+// TestRejoinKeepsEarlierLogs checks that a second Rejoin replaces no file of the first one, which may hold the only copy of
+// a write.
+func TestRejoinKeepsEarlierLogs(t *testing.T) {
 	r := closedRun(t, smallScript, false)
 	m := damagedLogs(t)["an intact log"]
-	aside := func() (names []string) {
-		all, err := m.List(testDir)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, n := range all {
-			if strings.HasSuffix(n, lostSuffix) {
-				names = append(names, n)
+	kept := map[string]string{}
+	for i := range 3 {
+		names, _ := m.List(testDir)
+		suffix := aside.NextSuffix(names)
+		for _, n := range names {
+			if _, segment := parseName(n, segmentPrefix); segment || n == identityName {
+				p, _ := vfs.ReadFile(m, filepath.Join(testDir, n))
+				kept[n+suffix] = string(p)
 			}
 		}
-		return names
-	}
-	for i, want := range []bool{true, false} {
 		if err := Rejoin(r.rejoinConfig(m, uint64(i)), "told to"); err != nil {
 			t.Fatal(err)
 		}
-		if names := aside(); len(names) > 2 != want {
-			// The second Rejoin moves only two files aside: the identity and one segment.
-			t.Errorf("rejoined %d times, put aside: %q", i+1, names)
+	}
+	for name, want := range kept {
+		if p, err := vfs.ReadFile(m, filepath.Join(testDir, name)); string(p) != want {
+			t.Errorf("%s has changed: %v", name, err)
 		}
 	}
 }
 
 // TestWhatRejoinKeeps checks that Rejoin keeps all files of the old log, even those that an interrupted call has moved. They
-// may hold the last copy of a write. Only temporary files and those of an earlier, complete Rejoin go.
+// may hold the last copy of a write. Only temporary files and the spares of an earlier Rejoin go.
 func TestWhatRejoinKeeps(t *testing.T) {
 	spare := sparePrefix + strings.TrimPrefix(segmentName(9), segmentPrefix)
 	for _, c := range []struct {
 		file, becomes string // becomes is "" if the file is removed
 		interrupted   bool
 	}{
-		{file: identityName, becomes: identityName + lostSuffix},
-		{file: spare, becomes: spare + lostSuffix},
-		{file: "a" + lostSuffix},
-		{file: "a" + lostSuffix, becomes: "a" + lostSuffix, interrupted: true},
+		{file: identityName, becomes: identityName + aside.Suffix},
+		{file: spare, becomes: spare + aside.Suffix},
+		{file: spare + aside.Suffix},
+		{file: "a" + aside.Suffix, becomes: "a" + aside.Suffix},
+		{file: "a" + aside.Suffix, becomes: "a" + aside.Suffix, interrupted: true},
 		{file: "a" + tmpSuffix},
 		{file: "z" + tmpSuffix},
 	} {
@@ -245,7 +245,7 @@ func TestRejoinIgnoresWhatItDoesNotNeed(t *testing.T) {
 		"a newer segment that was set aside": func(m *vfs.Mem) {
 			p, _ := vfs.ReadFile(m, segmentFile(1))
 			le.PutUint32(p[8:], Version+1)
-			m.WriteFile(segmentFile(1)+lostSuffix, reseal(p))
+			m.WriteFile(segmentFile(1)+aside.Suffix, reseal(p))
 		},
 		"a bad sector in the old mark": func(m *vfs.Mem) {
 			failOp(m, "openread", filepath.Join(testDir, suspectName), syscall.EIO)

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/aside"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -195,6 +196,11 @@ func (r *repair) checkComplete() error {
 // atomically, so a crash leaves either the damaged or the repaired version, and Repair can be run again.
 func (r *repair) write() error {
 	fsys := r.c.FS
+	names, err := fsys.List(r.c.Dir)
+	if err != nil {
+		return fmt.Errorf("wal: repair: %w", err)
+	}
+	suffix := aside.NextSuffix(names)
 	for _, s := range r.segs {
 		if !s.dirty {
 			continue
@@ -206,7 +212,7 @@ func (r *repair) write() error {
 		for _, f := range []struct {
 			name string
 			p    []byte
-		}{{s.name + lostSuffix, old}, {s.name, s.p}} {
+		}{{s.name + suffix, old}, {s.name, s.p}} {
 			tmp := f.name + tmpSuffix
 			if err := writeSegment(fsys, tmp, f.p); err != nil {
 				return fmt.Errorf("wal: repair: write %s: %w", tmp, err)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/aside"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -422,7 +423,7 @@ func TestRepairCrash(t *testing.T) {
 				t.Fatalf("crash at %d: %s is not what it was (%v)", at, name, err)
 			}
 		}
-		if p, err := vfs.ReadFile(m, segmentFile(3)+lostSuffix); err != nil || !allZero(p[3*sectorSize:4*sectorSize]) {
+		if p, err := vfs.ReadFile(m, segmentFile(3)+aside.Suffix); err != nil || !allZero(p[3*sectorSize:4*sectorSize]) {
 			t.Fatalf("crash at %d: the damaged file was not kept (%v)", at, err)
 		}
 	}

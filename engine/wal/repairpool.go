@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"slices"
 	"sort"
-	"strings"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/aside"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -81,14 +81,11 @@ func (p *pool) load() {
 			continue
 		}
 		for _, n := range names {
-			n, lost := strings.CutSuffix(n, lostSuffix)
-			_, segment := parseName(n, segmentPrefix)
-			_, spare := parseName(n, sparePrefix)
+			original, _ := aside.Parse(n)
+			_, segment := parseName(original, segmentPrefix)
+			_, spare := parseName(original, sparePrefix)
 			if !segment && !spare {
 				continue
-			}
-			if lost {
-				n += lostSuffix
 			}
 			buf = p.scan(filepath.Join(dir, n), buf)
 		}

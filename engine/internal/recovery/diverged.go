@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"strings"
+	"slices"
 
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/base/aside"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -18,7 +19,7 @@ func (l *Loader) discardDiverged() error {
 		return err
 	}
 	l.Log.Warn("rejoin: moving the diverged data aside; the *" + asideSuffix + " files may hold writes that the other " +
-		"nodes lack, so move them elsewhere before the next rejoin replaces them")
+		"nodes lack")
 	if err := l.moveStateAside(); err != nil {
 		return fmt.Errorf("engine: move the diverged data aside: %w", err)
 	}
@@ -53,12 +54,10 @@ func (l *Loader) moveStateAside() error {
 	} else if err != nil {
 		return err
 	}
-	for _, name := range names {
-		if strings.HasSuffix(name, asideSuffix) || name == "lost+found" {
-			continue
-		}
+	suffix := aside.NextSuffix(names)
+	for _, name := range slices.DeleteFunc(names, holdsNoState) {
 		path := filepath.Join(l.SnapDir(), name)
-		if err := l.snapFS().Rename(path, path+asideSuffix); err != nil {
+		if err := l.snapFS().Rename(path, path+suffix); err != nil {
 			return err
 		}
 	}

@@ -28,7 +28,7 @@ func TestDivergedDataIsSetAside(t *testing.T) {
 	want, err := d.snapFS().List(d.SnapDir())
 	d.must(err)
 	for i := range want {
-		want[i] += asideSuffix
+		want[i] += "~2" + asideSuffix // the directory gets an older file below
 	}
 	for _, name := range []string{"lost+found", "older" + asideSuffix} {
 		d.must(os.Mkdir(filepath.Join(d.SnapDir(), name), 0o700))

@@ -6,7 +6,6 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/base/aside"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -267,7 +267,7 @@ func (l *Loader) rejoinStores() (map[wire.GroupID]wire.Slot, error) {
 	return slots, nil
 }
 
-const asideSuffix = ".lost"
+const asideSuffix = aside.Suffix
 
 // storeFiles returns the names in the directory of group g's store, except for those that were moved aside.
 func (c *Settings) storeFiles(g wire.GroupID) ([]string, error) {
@@ -275,20 +275,21 @@ func (c *Settings) storeFiles(g wire.GroupID) ([]string, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	return slices.DeleteFunc(names, func(name string) bool {
-		return strings.HasSuffix(name, asideSuffix) || name == "lost+found"
-	}), err
+	return slices.DeleteFunc(names, holdsNoState), err
+}
+
+// holdsNoState reports whether a file was set aside, or belongs to the file system.
+func holdsNoState(name string) bool {
+	return strings.HasSuffix(name, asideSuffix) || name == "lost+found"
 }
 
 // moveAside renames the files of group g's store. They stay in its directory, which may be a mount point.
 func (l *Loader) moveAside(g wire.GroupID) error {
-	names, err := l.storeFiles(g)
-	for _, name := range names {
+	names, err := l.DirFS().List(l.StoreDir(g))
+	suffix := aside.NextSuffix(names)
+	for _, name := range slices.DeleteFunc(names, holdsNoState) {
 		if path := filepath.Join(l.StoreDir(g), name); err == nil {
-			if info, _ := os.Stat(path + asideSuffix); info != nil && info.IsDir() {
-				_ = os.RemoveAll(path + asideSuffix) // Rename replaces only a file, and reports a failure here
-			}
-			err = l.DirFS().Rename(path, path+asideSuffix)
+			err = l.DirFS().Rename(path, path+suffix)
 		}
 	}
 	if err != nil {

@@ -226,7 +226,7 @@ func (t Tool) Repair(dir string, from []string, dryRun bool) error {
 		fmt.Fprintln(t.Out, "the repair matches the log's own checksums; nothing was written (--dry-run)")
 	default:
 		for _, f := range report.Files {
-			fmt.Fprintf(t.Out, "%s was replaced; the old file is kept as %s.lost\n", f, filepath.Base(f))
+			fmt.Fprintf(t.Out, "%s was replaced; the old file is kept as %s*.lost\n", f, filepath.Base(f))
 		}
 	}
 	return nil
