@@ -35,8 +35,8 @@ func (e *MissingError) Error() string {
 // Unwrap returns e.Err.
 func (e *MissingError) Unwrap() error { return e.Err }
 
-// GroupsError is returned by Open when Config.GroupsFixed is set and Config.Groups (Wanted) differs from the number of
-// groups that the data directory was bootstrapped with (Founded).
+// GroupsError is returned by Open when Config.Groups (Wanted) differs from the number of groups that the data directory
+// was bootstrapped with (Founded), and Config.GroupsFixed is set or a group runs the key-value store.
 type GroupsError struct {
 	Dir             string
 	Founded, Wanted int

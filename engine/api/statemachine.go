@@ -64,7 +64,7 @@ type StateMachine interface {
 // The open transaction holds acknowledged commands, so no command may roll it back, and none may make its commit fail.
 // docs/embed/disk-state.md says what that means for SQL.
 //
-// A type with a wrong signature is still a StateMachine, which the engine keeps in memory. Have the compiler check:
+// engine.Open refuses a type that has such methods with a wrong signature. The compiler names the cause:
 //
 //	var _ engine.DiskStateMachine = (*store)(nil)
 type DiskStateMachine interface {

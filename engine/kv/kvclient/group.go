@@ -46,7 +46,8 @@ func (l local) do(ctx context.Context, cmd []byte) ([]byte, error)   { return l.
 func (l local) read(ctx context.Context, req []byte) ([]byte, error) { return l.g.Read(ctx, req) }
 func (l local) close() error                                         { return nil }
 
-// Dial connects to a cluster. It ignores c.Group, because each key determines its group.
+// Dial connects to a cluster. It ignores c.Group, because each key determines its group. It refuses a cluster that runs
+// another state machine.
 func Dial(ctx context.Context, c client.Config) (*Client, error) {
 	if c.Group = 1; c.Connections == nil {
 		c.Connections = &client.Connections{}
@@ -54,6 +55,10 @@ func Dial(ctx context.Context, c client.Config) (*Client, error) {
 	first := &remote{config: c}
 	session, err := first.dial(ctx)
 	if err != nil {
+		return nil, err
+	}
+	if err := checkStore(ctx, session); err != nil {
+		_ = first.close() // the first error is the one to report
 		return nil, err
 	}
 	all := newClient(newRemoteNodes(c, session.Discovered))
