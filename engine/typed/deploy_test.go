@@ -2,6 +2,8 @@ package typed
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"errors"
 	"maps"
 	"net/url"
@@ -260,11 +262,12 @@ func TestWriteWithoutOldBuild(t *testing.T) {
 	}, 3)
 }
 
-// A new counter must be accepted without a migration, after a confirmation, under HoldUpgrade and after a restore.
+// A new counter must be accepted without a migration, and after a confirmation.
 func TestCounterKeepsWorking(t *testing.T) {
+	unmigratedCounter := bank(1, 0, nil, addAndCount)
 	withOldData(t, func(t *testing.T, c *cluster) {
 		c.crashAll()
-		check(t, c.restartAll(bank(1, 0, nil, addAndCount)))
+		check(t, c.restartAll(unmigratedCounter))
 		c.awaitVersion(1)
 	}, 1, 3)
 	withOldData(t, func(t *testing.T, c *cluster) {
@@ -277,17 +280,50 @@ func TestCounterKeepsWorking(t *testing.T) {
 	withOldData(t, func(t *testing.T, c *cluster) {
 		c.hold = true
 		c.Close()
-		check(t, c.openAll(countingBank, nodeIDs[:len(c.Members)]...))
+		check(t, c.openAll(unmigratedCounter, nodeIDs[:len(c.Members)]...))
 		c.add(1, 6)
 		c.hold = false
-		check(t, c.restartAll(countingBank))
+		check(t, c.restartAll(unmigratedCounter))
 		c.awaitVersion(1)
+	}, 1, 3)
+}
+
+// expectStop calls add, which must get no answer because the nodes stop rather than drop the value. It closes them all.
+func expectStop(t *testing.T, c *cluster, n int) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if sum, err := addCall.Do(ctx, c.group(1), n); err == nil {
+		t.Fatalf("the call returns %d", sum)
+	}
+	var stopped error
+	for id, node := range c.Nodes {
+		stopped = cmp.Or(stopped, node.Close())
+		delete(c.Nodes, id)
+	}
+	expectError(t, stopped, "widerAccount.New", "The data is intact")
+}
+
+// Under HoldUpgrade and after a restore, no old build shows whether a dropped value is lost. The nodes must stop instead
+// of answering, and a corrected build must find the command in the log.
+func TestNoDropWithoutOldBuild(t *testing.T) {
+	corrected := bank(1, 0, func(*widerAccount, Env) {}, func(s *widerAccount, _ Env, n int) int {
+		s.Sum += n
+		return s.Sum
+	})
+	withOldData(t, func(t *testing.T, c *cluster) {
+		c.hold = true
+		check(t, c.restartAll(movedBank))
+		expectStop(t, c, 1)
+		check(t, c.restartAll(corrected))
+		c.add(1, 7)
 	}, 1, 3)
 	withOldData(t, func(t *testing.T, c *cluster) {
 		c.restore()
-		check(t, c.openAll(countingBank, 1, 2))
-		c.add(1, 6)
-		check(t, c.restartAll(countingBank))
+		check(t, c.openAll(movedBank, 1, 2))
+		expectStop(t, c, 1)
+		check(t, c.restartAll(corrected))
+		c.add(1, 7)
 		c.awaitVersion(1)
 	}, 3)
 }
@@ -341,7 +377,7 @@ func TestRollbackAfterHold(t *testing.T) {
 	withOldData(t, func(t *testing.T, c *cluster) {
 		c.hold = true
 		check(t, c.restartAll(movedBank))
-		c.add(1, 1)
+		expectStop(t, c, 1)
 		check(t, c.restartAll(plainBank))
 		c.add(1, 7)
 		c.crashAll()
@@ -441,7 +477,7 @@ func TestStatusShowsBuild(t *testing.T) {
 	c := newCluster(t, true, plainBank)
 	c.add(5, 5)
 	c.hold = true
-	check(t, c.restartAll(movedBank))
+	check(t, c.restartAll(bank(1, 0, nil, func(s *widerAccount, _ Env, n int) int { s.New += n; return s.New })))
 	c.add(1, 1)
 	c.awaitStatus("commands fill the new field typed.widerAccount.New")
 	check(t, c.deploy(plainBank, 1))

@@ -14,6 +14,9 @@ import (
 // elsewhere. The state is then unconfirmed until it has matched a peer's: it is not saved, not upgraded, and not shown to
 // the peers, so every confirmation leads back to a replica that has dropped nothing.
 
+// Under HoldUpgrade and after a restore, no old build may be left to confirm it. The leader then marks its batches, and a
+// replica that drops such a value stops before it answers.
+
 // drops is an applier's state for that rule.
 type drops struct {
 	first   atomic.Pointer[drop] // nil if nothing was dropped
@@ -83,12 +86,36 @@ func (t *Typed) Matched(slot wire.Slot) {
 func (t *Typed) Unconfirmed() bool {
 	d := &t.drops
 	first := d.first.Load()
-	excused := d.exempt.Load() || d.leftover.Load()
-	if first == nil || !first.Migrates || excused {
+	if first == nil || !first.Migrates || d.leftover.Load() {
 		return false
 	}
-	rising := t.a.c.Stored().Version > t.a.Version() // so no old build could start
-	return d.matched.Load() < uint64(first.slot) && !rising
+	return !d.confirmed() && !t.rising()
+}
+
+func (d *drops) confirmed() bool {
+	first := d.first.Load()
+	return first != nil && d.matched.Load() >= uint64(first.slot)
+}
+
+// rising reports whether the next version is certain to come, so that no old build could start.
+func (t *Typed) rising() bool { return t.a.c.Stored().Version > t.a.Version() }
+
+// executed follows each batch with commands. It returns an error if the batch must not be answered, because it may have
+// lost data and nothing can show otherwise.
+func (t *Typed) executed(slot wire.Slot) error {
+	if t.sm == nil {
+		return nil
+	}
+	t.drops.executed(slot)
+	if !t.drops.exempt.Load() {
+		return nil
+	}
+	if d := t.sm.Dropped(false); d.Migrates && d.Field != "" && !t.drops.confirmed() && !t.rising() {
+		return fmt.Errorf("this build puts data in the new field %s before its version is in force, so that data would be "+
+			"dropped, and no node runs the previous build. The data is intact: start the previous build, or one that leaves "+
+			"new fields zero until env.Version has risen", d.Field)
+	}
+	return nil
 }
 
 // SnapshotsHeld returns the Objection, or an error if the state is Unconfirmed.

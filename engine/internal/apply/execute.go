@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -276,7 +277,7 @@ func (a *Applier) flush() {
 	if plant.Is(plant.ThrottledApply) {
 		time.Sleep(time.Duration(r.commands) * 25 * time.Microsecond)
 	}
-	if err := a.replies.Err(); err != nil {
+	if err := cmp.Or(a.replies.Err(), a.Typed.executed(r.slot)); err != nil {
 		a.stopOn(fmt.Errorf("engine: the state machine failed to apply slot %d: %w", r.slot, err))
 		for j := range r.blocks {
 			a.abandon(r.index + j)
@@ -286,9 +287,6 @@ func (a *Applier) flush() {
 	}
 	a.replies.Finish(r.slot)
 	a.hashResults()
-	if a.Typed.sm != nil {
-		a.Typed.drops.executed(r.slot)
-	}
 	if o := a.c.Observer; o != nil {
 		o.Applied(r.slot, b, a.replies.Checksum())
 	}
