@@ -86,7 +86,10 @@ var (
 
 // TryClone implements upkeep.Typed.
 func (m *machine[S]) TryClone() (unchanged func() error, _ error) {
-	want, err := m.appendState(nil)
+	want, err := m.appendState(nil, m.view.state.AppendExact)
+	if errors.Is(err, codec.ErrShared) { // the clone may hide it from a snapshot
+		return nil, err
+	}
 	if err != nil {
 		return nil, nil // the next snapshot reports it
 	}
@@ -99,7 +102,7 @@ func (m *machine[S]) TryClone() (unchanged func() error, _ error) {
 
 // expect returns mistake unless the state is the one that was encoded.
 func (m *machine[S]) expect(encoded []byte, mistake error) error {
-	got, err := m.appendState(nil)
+	got, err := m.appendState(nil, m.view.state.Append)
 	if err != nil || bytes.Equal(got, encoded) {
 		return err
 	}

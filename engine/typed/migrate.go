@@ -112,7 +112,7 @@ func (m *machine[S]) runMigration(version int) (err error) {
 
 // reload replaces the state with what a restart would find.
 func (m *machine[S]) reload() error {
-	p, err := m.appendState(nil)
+	p, err := m.appendState(nil, m.view.state.Append)
 	if err != nil {
 		return err
 	}

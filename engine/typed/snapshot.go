@@ -33,7 +33,10 @@ func (m *machine[S]) Snapshot() (engine.Snapshot, error) {
 	if err := m.CheckLog(false); err != nil { // the snapshot would make the loss final
 		return nil, err
 	}
-	save, err := freeze(m, (*machine[S]).save)
+	if err := m.view.state.CheckSharedMaps(m.value); err != nil { // before a clone separates them
+		return nil, fmt.Errorf("typed: the state cannot be saved: %w", err)
+	}
+	save, err := freeze(m, (*machine[S]).saveExact)
 	if err != nil {
 		return nil, err
 	}
@@ -80,19 +83,28 @@ func (m *machine[S]) scratch() *machine[S] {
 	return scratch
 }
 
-func (m *machine[S]) save() ([]byte, error) {
+// save encodes the machine for a copy. Every replica makes that at the same slot, so it may separate what was shared.
+func (m *machine[S]) save() ([]byte, error) { return m.appendState(m.header(), m.view.state.Append) }
+
+// saveExact encodes the machine for a snapshot, after which it must behave as before.
+func (m *machine[S]) saveExact() ([]byte, error) {
+	return m.appendState(m.header(), m.view.state.AppendExact)
+}
+
+// header returns the part of a snapshot that precedes the state.
+func (m *machine[S]) header() []byte {
 	env, _ := envCodec.Append(nil, valueOf(&m.env)) // neither it nor the record has anything that could fail
 	if m.record == nil {
-		return m.appendState(codec.AppendBytes([]byte(formatPlain), env))
+		return codec.AppendBytes([]byte(formatPlain), env)
 	}
 	m.usage.mu.Lock()
 	record, _ := recordCodec.Append(nil, valueOf(m.record))
 	m.usage.mu.Unlock()
-	return m.appendState(codec.AppendBytes(codec.AppendBytes([]byte(formatRecorded), env), record))
+	return codec.AppendBytes(codec.AppendBytes([]byte(formatRecorded), env), record)
 }
 
-func (m *machine[S]) appendState(dst []byte) ([]byte, error) {
-	dst, err := m.encode(dst, m.view.state.Append)
+func (m *machine[S]) appendState(dst []byte, appendValue func([]byte, reflect.Value) ([]byte, error)) ([]byte, error) {
+	dst, err := m.encode(dst, appendValue)
 	if err == nil {
 		m.size.note(len(dst), m.log())
 	}

@@ -15,8 +15,9 @@ type encoder struct {
 	path       string // of the field that is being encoded
 	depth      int
 	skipOpaque bool
+	exact      bool             // see AppendExact
 	used       map[FieldID]bool // if not nil, gets the fields that are not zero
-	targets    *targets         // nil unless the value is a State with pointers
+	targets    *targets         // nil unless the value is a State with pointers, or exact is set
 
 	hashedBytes int // see hashTarget
 }
@@ -24,9 +25,20 @@ type encoder struct {
 // Append appends the encoding of v, which must be addressable. It fails if v could not be decoded to what it is.
 func (c *Codec) Append(dst []byte, v reflect.Value) ([]byte, error) {
 	var e encoder
+	return e.checked(dst, c, v)
+}
+
+// AppendExact is like Append for a state. It also fails if v holds a slice in two places, or a time that is not in UTC.
+// CheckSharedMaps covers the maps.
+func (c *Codec) AppendExact(dst []byte, v reflect.Value) ([]byte, error) {
+	e := encoder{exact: true}
+	return e.checked(dst, c, v)
+}
+
+func (e *encoder) checked(dst []byte, c *Codec, v reflect.Value) ([]byte, error) {
 	dst = e.root(dst, c, v)
 	if e.err == nil && e.targets != nil {
-		return dst, e.targets.checkOverlap()
+		return dst, e.targets.checkOverlap(e.exact)
 	}
 	return dst, e.err
 }
@@ -51,7 +63,7 @@ func AppendBytes[T string | []byte](dst []byte, p T) []byte {
 
 func (e *encoder) root(dst []byte, c *Codec, v reflect.Value) []byte {
 	e.path = "the value"
-	if c.use != State || !c.Traits().pointers {
+	if c.use != State || !e.exact && !c.Traits().pointers {
 		return e.value(dst, c, v)
 	}
 	e.targets = &targets{numbers: map[address]int{}, unchecked: e.skipOpaque}
@@ -210,6 +222,9 @@ func (e *encoder) entries(dst []byte, c *Codec, v reflect.Value) []byte {
 }
 
 func (e *encoder) fields(dst []byte, c *Codec, v reflect.Value) []byte {
+	if c.isTime && e.exact {
+		e.fail(checkZone(*timeIn(v)))
+	}
 	if c.isTime { // an instant, without the allocation that reflection would need
 		dst = appendIntField(dst, "Nanos", int64(timeIn(v).Nanosecond()))
 		dst = appendIntField(dst, "Unix", timeIn(v).Unix())

@@ -65,8 +65,9 @@ func (t *targets) addRegion(r region) {
 	}
 }
 
-// checkOverlap returns an error if a pointer refers to a part of another value. They would be decoded as two values.
-func (t *targets) checkOverlap() error {
+// checkOverlap returns an error if a pointer refers to a part of another value. They would be decoded as two values. With
+// exact, so are two slices or maps that share memory.
+func (t *targets) checkOverlap(exact bool) error {
 	slices.SortFunc(t.regions, func(a, b region) int {
 		return cmp.Or(cmp.Compare(a.start, b.start), cmp.Compare(b.end, a.end))
 	})
@@ -75,6 +76,9 @@ func (t *targets) checkOverlap() error {
 		if r.start < outer.end && (r.pointedTo || outer.pointedTo) {
 			return fmt.Errorf("%s and %s share memory through a pointer to a field or an element, and would be restored "+
 				"as separate values: store a pointer in both places, or an index, or point to a copy", r.path, outer.path)
+		}
+		if r.start < outer.end && exact {
+			return errShared(r.path, outer.path)
 		}
 		if r.end > outer.end {
 			outer = r
