@@ -305,6 +305,8 @@ func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {
 		return true
 	}
 	if m.Kind == wire.KindHealReply && peer != nil {
+		answers := &peer.reps[m.Group-1].answers
+		answers.replied = answers.replied.with(from.id)
 		if inPieces && from.reachesBothWays(peer) { // the simulator joins pieces only where they are sent
 			peer.reps[m.Group-1].noteRecoveryReply(from, &m)
 		}

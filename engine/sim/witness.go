@@ -47,6 +47,7 @@ type answers struct {
 	leaders   nodeSet     // the peers whose heartbeats or proposals have arrived
 	learned   wire.Slot   // the chosen values that have arrived may extend the log up to this slot
 	recovery  nodeSet     // the nodes with all their data that have answered its recovery
+	replied   nodeSet     // all nodes that have sent an answer to its recovery
 }
 
 // witnessRun is a process that has seen a later incarnation or vote of a replica.
@@ -318,11 +319,14 @@ func (r *replica) rolledBackToAlone() bool {
 }
 
 // judgeRecovery is called when the replica ends a recovery. If that was from a reboot or a move, the replica may have
-// given up on absent members, and so on the votes that it has really lost. An unfinished write is no excuse.
+// given up on absent members, and so on the votes that it has really lost.
 func (r *replica) judgeRecovery() {
 	p, s := r.p, &r.p.lossState
 	p.history.votes++
-	if !s.tornTail || s.discarded || !s.lostData || r.o.isRecoveryQuorum(r.answers.recovery, r.o.newest()) {
+	if s.tornTail && s.discarded {
+		r.checkWaitedForAll()
+	}
+	if !s.tornTail || !s.lostData || r.o.isRecoveryQuorum(r.answers.recovery, r.o.newest()) {
 		return
 	}
 	if p.uptime() < p.w.tornTailWait() && !p.w.k.Changes {
@@ -331,6 +335,19 @@ func (r *replica) judgeRecovery() {
 	r.judgeRollback("votes again without a recovery quorum")
 	if s.lostUnsynced && r.o.hasVoter(p.id) && !r.couldRecover() {
 		p.w.leavePromises("unsynced votes lost beside absent members")
+	}
+}
+
+// checkWaitedForAll checks that a voter that has discarded a write has heard from every voter, or from a recovery quorum.
+func (r *replica) checkWaitedForAll() {
+	p, members := r.p, r.o.newest()
+	if p.w.k.Changes || !members.Has(p.id) { // the replica may know other members than the oracle
+		return
+	}
+	replied := r.answers.replied
+	if replied.voters(members) < len(members.Members)-1 && !r.o.isRecoveryQuorum(replied, members) {
+		p.w.fail("S15", p.id, 0, "votes again after discarding a write, although only %d voters have replied",
+			replied.voters(members))
 	}
 }
 
