@@ -110,6 +110,7 @@ type mapSearch struct {
 }
 
 func (p pair) sharesMap() bool {
+	isMap := func(c *Codec) bool { return c.t.Kind() == reflect.Map }
 	s := mapSearch{holding(isMap), map[address]bool{}, []pair{p}}
 	for len(s.pending) > 0 {
 		next := s.pending[0]

@@ -36,6 +36,7 @@ func checkZone(t time.Time) error {
 // CheckSharedMaps returns an error if the state v holds a map in two places. It skips the records whose types hold no map,
 // so it is much faster than an encoding. It also compares the slices that it passes, which a clone may have separated.
 func (c *Codec) CheckSharedMaps(v reflect.Value) error {
+	isMap := func(c *Codec) bool { return c.t.Kind() == reflect.Map }
 	s := sharingSearch{holdsMap: holding(isMap), targets: targets{numbers: map[address]int{}}}
 	s.number(target{c, v, c.t.String()})
 	for i := 0; i < len(s.list); i++ {
@@ -44,8 +45,6 @@ func (c *Codec) CheckSharedMaps(v reflect.Value) error {
 	}
 	return s.checkOverlap(true)
 }
-
-func isMap(c *Codec) bool { return c.t.Kind() == reflect.Map }
 
 // sharingSearch collects the memory of a state's maps and slices.
 type sharingSearch struct {
