@@ -291,7 +291,7 @@ func TestCounterKeepsWorking(t *testing.T) {
 // expectStop calls add, which must get no answer because the nodes stop rather than drop the value. It closes them all.
 func expectStop(t *testing.T, c *cluster, n int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // commands first wait for an absent member
 	defer cancel()
 	if sum, err := addCall.Do(ctx, c.group(1), n); err == nil {
 		t.Fatalf("the call returns %d", sum)
