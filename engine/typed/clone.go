@@ -14,11 +14,10 @@ import (
 // Clone declares a function that separates a copy of the state from the original, and returns a. Commands then wait only
 // for that function, and the copy is encoded in the background, for snapshots and comparisons alike.
 //
-// The function gets a shallow copy, as by an assignment. It must replace each map, slice and pointer through which a
-// command or a migration changes the state. Derived fields need no copy. Package enginetest checks the function.
+// The function gets a shallow copy, as by an assignment. It must replace each map, slice and pointer, at any depth. Derived
+// fields need no copy. Package enginetest checks the function.
 //
-// If the function leaves a field as it is, or leaves a map shared at any depth, the node warns and copies that field itself,
-// while commands wait.
+// If the function leaves one of them shared, the node warns and copies that whole field itself, while commands wait.
 //
 //	app.Clone(func(s *shop) { s.Stock = maps.Clone(s.Stock) })
 func (a *App[S]) Clone(clone func(shallow *S)) *App[S] {
@@ -56,7 +55,7 @@ func (m *machine[S]) separateClone() (_ *machine[S], err error) {
 	if len(missed) > m.missedFields {
 		m.missedFields = len(missed)
 		m.log().Warn("the function given to App.Clone leaves fields shared, so commands wait for a slower copy: make it "+
-			"copy them, and the maps in them", "fields", missed)
+			"copy them, and the maps, slices and pointers in them", "fields", missed)
 	}
 	return c, nil
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"math/big"
+	"net/netip"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -168,6 +169,7 @@ func TestCloneMissesField(t *testing.T) {
 		func() { s.Nested[1].Empty[1]++ },
 		func() { u.Tags[1]++ },
 		func() { u.Total.SetInt64(6) },
+		func() { s.Blobs[1][0]++ },
 	} {
 		want, err := m.save()
 		check(t, err)
@@ -180,10 +182,59 @@ func TestCloneMissesField(t *testing.T) {
 			t.Errorf("change %d: the snapshot is %q, want %q", i, &got, want)
 		}
 	}
-	const missed = "[.ByName .Limit .Lists .Nested .Shards typed.inner.Empty]"
+	const missed = "[.Blobs .ByID .ByName .Limit .Lists .Nested .Shards typed.inner.Empty]"
 	if text := strings.ReplaceAll(log.String(), "typed.state", ""); strings.Count(text, missed) != 1 {
 		t.Errorf("want one warning with %s:\n%s", missed, text)
 	}
+}
+
+// A snapshot must not see a later change through the records of a cloned map. Records that share nothing need no copy.
+func TestCloneSharesRecords(t *testing.T) {
+	type job struct {
+		Runs  int
+		Steps []int
+		Cost  big.Int
+		Due   time.Time
+		Host  netip.Addr
+	}
+	testSharedRecord(t, &job{}, func(j *job) { j.Runs++ })
+	testSharedRecord(t, job{Steps: []int{1}}, func(j job) { j.Steps[0]++ })
+	testSharedRecord(t, job{Cost: *big.NewInt(5)}, func(j job) { j.Cost.SetInt64(6) })
+	testSharedRecord(t, [1]*int{new(1)}, func(a [1]*int) { *a[0]++ })
+	testSharedRecord(t, job{Steps: []int{}, Due: time.Now(), Host: netip.IPv6Loopback()}, nil)
+}
+
+func testSharedRecord[R any](t *testing.T, record R, change func(R)) {
+	t.Helper()
+	m, _ := start(New[map[int]R]().Clone(func(s *map[int]R) { *s = maps.Clone(*s) }))
+	m.build.Log = slog.New(slog.DiscardHandler)
+	m.state = map[int]R{1: record}
+	want, err := m.save()
+	check(t, err)
+	view, err := m.Snapshot()
+	check(t, err)
+	if change != nil {
+		change(record)
+	} else if m.missedFields > 0 {
+		t.Errorf("%v was copied again", record)
+	}
+	var got bytes.Buffer
+	check(t, errOf(view.WriteTo(&got)))
+	if !bytes.Equal(got.Bytes(), want) {
+		t.Errorf("the snapshot is %q, want %q", &got, want)
+	}
+}
+
+// The node's own copy must not hide that a slice is stored twice, which a restart would separate.
+func TestCloneKeepsSliceStoredTwice(t *testing.T) {
+	m, _ := start(New[map[int][]int]().Clone(func(s *map[int][]int) { *s = maps.Clone(*s) }))
+	twice := []int{1}
+	m.state = map[int][]int{1: twice, 2: twice}
+	view, err := m.Snapshot()
+	if err == nil {
+		_, err = view.WriteTo(io.Discard)
+	}
+	expectError(t, err, "share a map or a slice")
 }
 
 // A missed map that contains itself must fail the snapshot, and not overflow the stack.

@@ -9,19 +9,28 @@ import (
 type copier struct {
 	refers  func(*Codec) bool         // reports whether an assignment may leave memory shared
 	copies  map[address]reflect.Value // the pointers to the copies, by the original's address
+	slices  map[extent]reflect.Value  // likewise, so that the encoder still finds a slice that is stored twice
 	pending []target                  // the copies that are still shallow; a long list thus needs no deep stack
 	err     error
 }
 
+// extent identifies a slice.
+type extent struct {
+	address
+	length int
+}
+
 func newCopier() *copier {
-	refers := func(c *Codec) bool {
-		switch c.t.Kind() {
-		case reflect.Map, reflect.Slice, reflect.Pointer:
-			return true
-		}
-		return c.marshaler != nil && !isByteArray(c.t)
+	return &copier{refers: holding(isReference), copies: map[address]reflect.Value{}, slices: map[extent]reflect.Value{}}
+}
+
+// isReference reports whether a type is a map, a slice or a pointer, or encodes itself and may hide one.
+func isReference(c *Codec) bool {
+	switch c.t.Kind() {
+	case reflect.Map, reflect.Slice, reflect.Pointer:
+		return true
 	}
-	return &copier{refers: holding(refers), copies: map[address]reflect.Value{}}
+	return c.marshaler != nil && !isByteArray(c.t)
 }
 
 // deepen turns the addressable v from a shallow copy into a deep one.
@@ -71,7 +80,13 @@ func (cp *copier) entries(c *Codec, v reflect.Value, depth int) {
 
 func (cp *copier) elements(c *Codec, v reflect.Value, depth int) {
 	if v.Kind() == reflect.Slice {
+		at := extent{address{v.Pointer(), c.t}, v.Len()}
+		if copied, ok := cp.slices[at]; ok {
+			v.Set(copied)
+			return
+		}
 		copied := reflect.MakeSlice(c.t, v.Len(), v.Len())
+		cp.slices[at] = copied
 		reflect.Copy(copied, v)
 		v.Set(copied)
 	}

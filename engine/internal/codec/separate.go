@@ -5,15 +5,12 @@ import (
 	"slices"
 )
 
-// Separate completes clone, a partial copy of the state live. It replaces a field with a deep copy if the field is still
-// live's own map, slice or pointer, or if it holds one of live's maps at any depth. It returns the paths of those fields.
-//
-// Slices and pointers within a copied field may stay shared, because large states rely on that for immutable values. So
-// may the inside of a type that encodes itself.
+// Separate completes clone, a partial copy of the state live. It replaces a field with a deep copy if the field shares a
+// map, slice or pointer with live at any depth, because a command may change it. It returns the paths of those fields.
 func (c *Codec) Separate(clone, live reflect.Value) (missed []string, _ error) {
 	var shared, rest []pair
 	for _, f := range (pair{c, clone, live, c.t.String()}).outerFields() {
-		if f.identical() || f.sharesMap() {
+		if f.sharesMemory() {
 			shared = append(shared, f)
 			missed = append(missed, f.path)
 		} else {
@@ -60,19 +57,13 @@ func (p pair) outerFields() (all []pair) {
 	return all
 }
 
-// identical reports whether both values are the same map, slice or pointer, or are arrays with such an element.
-func (p pair) identical() bool {
-	switch p.live.Kind() {
+// identical reports whether a and b are the same map, slice or pointer.
+func identical(a, b reflect.Value) bool {
+	switch b.Kind() {
 	case reflect.Map, reflect.Pointer:
-		return !p.live.IsNil() && p.clone.Pointer() == p.live.Pointer()
+		return !b.IsNil() && a.Pointer() == b.Pointer()
 	case reflect.Slice:
-		return p.live.Len() > 0 && p.clone.Pointer() == p.live.Pointer()
-	case reflect.Array:
-		for i := 0; p.codec.elem != nil && i < p.live.Len(); i++ {
-			if p.elem(p.clone.Index(i), p.live.Index(i)).identical() {
-				return true
-			}
-		}
+		return b.Len() > 0 && a.Pointer() == b.Pointer()
 	}
 	return false
 }
@@ -102,16 +93,15 @@ func holding(matches func(*Codec) bool) func(*Codec) bool {
 	}
 }
 
-// mapSearch looks for a map that a clone shares with its state. It skips the values whose types hold no map.
-type mapSearch struct {
-	holdsMap func(*Codec) bool
-	seen     map[address]bool // the targets that may be part of a cycle
-	pending  []pair           // those of them that have yet to be searched
+// search looks for memory that a clone shares with its state. It skips the values whose types refer to none.
+type search struct {
+	refers  func(*Codec) bool
+	seen    map[address]bool // the targets that may be part of a cycle
+	pending []pair           // those of them that have yet to be searched
 }
 
-func (p pair) sharesMap() bool {
-	isMap := func(c *Codec) bool { return c.t.Kind() == reflect.Map }
-	s := mapSearch{holding(isMap), map[address]bool{}, []pair{p}}
+func (p pair) sharesMemory() bool {
+	s := search{holding(isReference), map[address]bool{}, []pair{p}}
 	for len(s.pending) > 0 {
 		next := s.pending[0]
 		s.pending = s.pending[1:]
@@ -122,14 +112,19 @@ func (p pair) sharesMap() bool {
 	return false
 }
 
-func (s *mapSearch) finds(p pair, depth int) bool {
+func (s *search) finds(p pair, depth int) bool {
 	c := p.codec
 	switch {
-	case !s.holdsMap(c):
+	case !s.refers(c):
 	case depth > depthMax: // the copy reports it
 		return true
-	case c.t.Kind() == reflect.Map:
-		return p.identical() || s.findsInMap(p, depth+1)
+	case c.marshaler != nil:
+		return mayShare(p.clone, p.live)
+	case identical(p.clone, p.live):
+		return true
+	case c.tag == tagBytes, c.elem != nil && !s.refers(c.elem):
+	case c.tag == tagMap:
+		return s.findsInMap(p, depth+1)
 	case c.tag == tagPointer:
 		return s.findsInTarget(p, depth)
 	case c.tag == tagList:
@@ -140,7 +135,7 @@ func (s *mapSearch) finds(p pair, depth int) bool {
 		}
 	default:
 		for i := range c.fields {
-			if f := &c.fields[i]; s.holdsMap(f.codec) && s.finds(p.field(f), depth+1) {
+			if f := &c.fields[i]; s.refers(f.codec) && s.finds(p.field(f), depth+1) {
 				return true
 			}
 		}
@@ -148,11 +143,8 @@ func (s *mapSearch) finds(p pair, depth int) bool {
 	return false
 }
 
-func (s *mapSearch) findsInMap(p pair, depth int) bool {
+func (s *search) findsInMap(p pair, depth int) bool {
 	c := p.codec
-	if c.marshaler != nil || !s.holdsMap(c.elem) {
-		return false
-	}
 	key := reflect.New(c.key.t).Elem()
 	elem := p.elem(reflect.New(c.elem.t).Elem(), reflect.New(c.elem.t).Elem())
 	for entry := p.live.MapRange(); entry.Next(); {
@@ -170,7 +162,7 @@ func (s *mapSearch) findsInMap(p pair, depth int) bool {
 	return false
 }
 
-func (s *mapSearch) findsInTarget(p pair, depth int) bool {
+func (s *search) findsInTarget(p pair, depth int) bool {
 	if p.clone.IsNil() || p.live.IsNil() {
 		return false
 	}
@@ -181,6 +173,35 @@ func (s *mapSearch) findsInTarget(p pair, depth int) bool {
 	if at := (address{p.clone.Pointer(), p.codec.t}); !s.seen[at] {
 		s.seen[at] = true
 		s.pending = append(s.pending, targets)
+	}
+	return false
+}
+
+// mayShare is the search within a type that encodes itself, whose parts have no codecs. It follows no reference, and
+// assumes the worst of one that could lead to another.
+func mayShare(clone, live reflect.Value) bool {
+	t := live.Type()
+	if live.IsZero() || t.PkgPath() == "time" || t.PkgPath() == "net/netip" { // their references are immutable
+		return false
+	}
+	switch t.Kind() {
+	case reflect.Map, reflect.Pointer, reflect.Slice:
+		scalar := t.Elem().Kind() <= reflect.Complex128 || t.Elem().Kind() == reflect.String
+		return identical(clone, live) || !scalar
+	case reflect.Struct:
+		for i := range t.NumField() {
+			if mayShare(clone.Field(i), live.Field(i)) {
+				return true
+			}
+		}
+	case reflect.Array:
+		for i := range t.Len() {
+			if mayShare(clone.Index(i), live.Index(i)) {
+				return true
+			}
+		}
+	case reflect.Interface, reflect.UnsafePointer:
+		return true
 	}
 	return false
 }
