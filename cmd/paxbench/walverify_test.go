@@ -122,3 +122,14 @@ func TestWALVerify(t *testing.T) {
 		t.Errorf("segment lost: exit %d, %s", code, errs)
 	}
 }
+
+// The command cannot read another program's store, so it must not claim that a node can run on it.
+func TestWALVerifyOfForeignStore(t *testing.T) {
+	dir, _, _ := nodeDir(t)
+	if err := os.MkdirAll(filepath.Join(dir, "state", "1", "tickets"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if code, _, errs := call(nil, "wal", "verify", dir); code != exitRuntime || !strings.Contains(errs, "CheckStores") {
+		t.Errorf("exit %d: %s", code, errs)
+	}
+}

@@ -139,8 +139,8 @@ func (t Tool) verifyStores(dir string) error {
 		return nil
 	}
 	if situationIn(dir).StateMachineName != "kv" {
-		t.Warnf("the store in %s is not checked, because it belongs to another program (see engine.CheckStores)", dir)
-		return nil
+		return fmt.Errorf("it is unknown whether the store in %s is intact, because it belongs to another program: check it "+
+			"from that program, with engine.CheckStores", dir)
 	}
 	intact, err := engine.CheckStores(engine.Config{Dir: dir,
 		NewStateMachine: func(wire.GroupID) engine.StateMachine { return diskkv.NewReadOnly() }})

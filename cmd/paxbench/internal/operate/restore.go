@@ -109,11 +109,15 @@ func (a *app) restore(c *restoreConfig, name string) error {
 	if err != nil {
 		return fmt.Errorf("restore %s %s: %w", name, flags, err)
 	}
+	untried := nodeconfig.Verifier(r.Groups[0], 0) == nil
+	if c.verify && untried {
+		verb = "checksums match"
+	}
 	for _, b := range r.Groups {
 		fmt.Fprintf(a.Stdout(), "group %d: %s up to slot %d, including every write acknowledged before %s\n",
 			b.Group, verb, b.Slot, r.Time.Format(time.RFC3339))
 	}
-	if nodeconfig.Verifier(r.Groups[0], 0) == nil {
+	if untried {
 		a.Warnf("no state machine has tried the snapshots, because the backup does not name a built-in one")
 	}
 	if c.verify {

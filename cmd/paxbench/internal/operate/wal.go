@@ -57,6 +57,7 @@ func newWALVerify(a *app) *cobra.Command {
 		Short: "Check logs, snapshots and stores; exit 0 if a node can run on them",
 		Long: `verify reads logs and snapshots without changing them. If it finds corruption, it prints the file and
 offset and exits with a non-zero code. If the node is stopped, verify also reads all of its store (--store disk).
+It fails for the store of another program, which it cannot read.
 
 A torn tail is reported but does not count as corruption. It is the normal result of a crash, and its contents were
 never acknowledged, unless the last write was complete and was damaged later.`,
