@@ -12,6 +12,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/paxos/lease"
 	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -209,7 +210,8 @@ func (c *simCluster) recovers() {
 			holes = max(holes, int(st.Last-st.Chosen))
 		}
 	}
-	ok := c.settle(400+holes*2*c.cfg.HoleTicks, func() bool {
+	ticks := 400 + holes*2*c.cfg.HoleTicks
+	learned := func() bool {
 		nd := c.leader()
 		if nd == nil || done != nil && done != nd {
 			done = nil // the proposal may have been lost with its leader, so propose again
@@ -238,7 +240,11 @@ func (c *simCluster) recovers() {
 			}
 		}
 		return true
-	})
+	}
+	ok := c.settle(ticks, learned)
+	if !ok && c.giveUpWrites() {
+		ok = c.settle(ticks, learned)
+	}
 	if !ok {
 		state := ""
 		for _, nd := range c.nodes {
@@ -247,6 +253,25 @@ func (c *simCluster) recovers() {
 		}
 		c.t.Fatalf("LIVENESS: without faults, not all proposals are learned everywhere\n%+v%s", c.cfg, state)
 	}
+}
+
+// giveUpWrites plays the operator of nodes that have discarded a write, if a peer has lost even its first promise. That
+// peer looks like one without its volume, so they must wait for it. It reports whether it has vouched for a node.
+func (c *simCluster) giveUpWrites() (vouched bool) {
+	lacksLog := func(nd *testNode) bool { return nd.r.recovery.lostVotes() && nd.r.acceptor.highestPromise() == 0 }
+	if !slices.ContainsFunc(c.nodes, lacksLog) {
+		return false
+	}
+	for _, nd := range c.nodes {
+		if nd.r.recovery.state.verdict == doubt.Unfinished {
+			c.crash(nd, 0)
+			nd.recoveryReason = ""
+			nd.vouched = true
+			c.start(nd)
+			vouched = true
+		}
+	}
+	return vouched
 }
 
 // lostTooMany reports whether one of the last two configurations lacks a recovery quorum. The schedule keeps the losses within
