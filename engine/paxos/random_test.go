@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos/lease"
-	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/internal/base/doubt"
+	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
 
