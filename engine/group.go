@@ -76,7 +76,7 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 		ApplyBacklog: l.ApplyBacklog, TailBytes: l.TailBytes, FirstToken: n.randomID(), Quorums: c.Quorums,
 		BusyGroups: l.BusyGroups, Load: &n.busy, ClusterID: c.Cluster, Budget: *b, Auxiliary: c.Auxiliary,
 		Requests: g.requests, Applier: g.applier, Snapshots: g.snapshots, Log: g.log, Routine: n.routine,
-		Gate: &n.gate,
+		Gate: &n.gate, Clock: n.wallTime,
 		Stages: replica.Stages{Queue: g.stages.Queue, Batch: g.stages.Batch, WAL: g.stages.WAL, Quorum: g.stages.Quorum,
 			Learn: g.stages.Learn},
 	}

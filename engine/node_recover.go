@@ -117,6 +117,7 @@ func (n *Node) load() ([]*paxos.State, error) {
 	}
 	for _, g := range n.groups {
 		g.loop.SetVerdict(l.Evidence.Verdict())
+		g.loop.AwaitJump(l.Jumps[g.id])
 	}
 	n.repairs = l.OpenRepairs(toldToRejoin)
 	n.stoppedCleanly = l.StoppedCleanly

@@ -33,6 +33,9 @@ const (
 	// DirectiveSchema is like DirectiveLevels, and also records the schema of version Value of a typed state machine, unless
 	// that version has one. The schema follows the block's header. It needs level 4.
 	DirectiveSchema
+	// DirectiveJump makes a recovered cluster continue after the slot Value, and execute no slot in between. It is alone in its
+	// batch. Arg is the level that it needs, 7.
+	DirectiveJump
 )
 
 // FoundingStep is the stage of cluster bootstrap ("founding") that a block announces.
@@ -62,6 +65,8 @@ func (d Directive) valid() bool {
 		return d.Value <= VersionMax && d.Arg != 0
 	case DirectiveSchema:
 		return d.Value <= VersionMax && d.Arg >= feature.Schemas
+	case DirectiveJump:
+		return d.Value <= SlotMax && d.Arg == feature.Renumbering
 	case DirectiveTime, DirectiveTimeReset, DirectiveSaltedOpen:
 		return d.Arg == 0
 	}

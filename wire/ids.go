@@ -1,6 +1,10 @@
 package wire
 
-import "fmt"
+import (
+	"fmt"
+	"strconv"
+	"strings"
+)
 
 // NodeID identifies a node (a process) in a cluster. 0 means no node.
 type NodeID uint32
@@ -92,6 +96,19 @@ func (b Ballot) Node() NodeID { return NodeID(uint32(b)) }
 
 // valid reports whether b is zero or has an owner.
 func (b Ballot) valid() bool { return b == 0 || b.Node() != 0 }
+
+// UnmarshalJSON reads a number, or the string of digits that 'paxbench status' prints for a ballot from 2^53 on.
+func (b *Ballot) UnmarshalJSON(text []byte) error {
+	if string(text) == "null" {
+		return nil
+	}
+	n, err := strconv.ParseUint(strings.Trim(string(text), `"`), 10, 64)
+	if err != nil {
+		return fmt.Errorf("wire: ballot: %w", err)
+	}
+	*b = Ballot(n)
+	return nil
+}
 
 // String formats the ballot as "counter.node", as in logs and traces. The zero ballot is "-".
 func (b Ballot) String() string {

@@ -121,9 +121,9 @@ type RefoundConfig struct {
 	// values in the backup.
 	Quorums, Auxiliary string
 
-	// EpochMargin is a number of elections. The new cluster's epochs exceed every epoch in the old data, and also those
-	// of this many later elections. Set it if another system has seen epochs as fencing tokens. The limit is 262,144,
-	// or 2,048 in paxos.ModeFast.
+	// EpochMargin is a number of elections. The new cluster's epochs follow the clock, and so exceed the old cluster's.
+	// Even if the clock is behind, they exceed those in the old data, and of this many later elections. The limit is
+	// 262,144, or 2,048 in paxos.ModeFast.
 	EpochMargin int
 
 	// NewStore returns the state machine that reads a group's store. It is needed if the nodes ran a DiskStateMachine.

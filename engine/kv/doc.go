@@ -82,6 +82,8 @@
 // written meanwhile, even if it was then deleted and purged. For a key without a value, it can also fail because other
 // keys were purged. Expiry counts as a deletion.
 //
+// A restore or a refound lifts all keys to one version, which is above any that the old cluster may have handed out.
+//
 // # Queries
 //
 //	query   request                                           answer

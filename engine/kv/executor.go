@@ -5,6 +5,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/cleanup"
+	"github.com/paxbench/paxbench/engine/internal/numbering"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv/internal/locks"
 	"github.com/paxbench/paxbench/internal/base/feature"
@@ -89,6 +90,16 @@ func (x *executor) applyBatch(s wire.Slot, b wire.Batch, out *engine.Replies, bl
 	if len(x.feeds.all) > 0 {
 		x.feeds.sweep(s)
 	}
+}
+
+// Renumber is for the engine, which calls it when the slots of a recovered cluster jump to s. It lifts every version above
+// those that the old cluster may have handed out, and ends the watches from before.
+func (x *executor) Renumber(s wire.Slot) {
+	x.level = max(x.level, feature.Renumbering)
+	x.base = max(x.base, numbering.Version(s))
+	x.slot = s
+	x.floorSlot = uint64(s)
+	x.feeds.reset()
 }
 
 // execute executes one command and appends its result to dst.
@@ -204,10 +215,7 @@ func (x *executor) put(dst []byte, old record, key, value []byte, deadline uint6
 // change is the only function that changes a key. old is the record that the store has just returned for the key.
 // change returns the new version.
 func (x *executor) change(old record, key, value []byte, present bool, deadline uint64) uint64 {
-	version := x.floor + 1
-	if old != nil {
-		version = old.version() + 1
-	}
+	version := x.versionOf(old) + 1
 	if len(x.feeds.all) > 0 {
 		x.feeds.add(&item{key: key, value: value, present: present, slot: x.slot, version: version})
 	}

@@ -50,6 +50,7 @@ type head struct {
 	nextRow   uint64 // the row of the next new key
 	floor     uint64 // the highest purged version, which is the version of every key without a record
 	floorSlot uint64 // the last slot in which a purged key was written
+	base      uint64 // no key has a lower version, whatever its record says; see Renumber
 	now       uint64 // the store's clock, in milliseconds
 	slack     uint64 // milliseconds that the next tick may take beyond tickMax; 0 below level 2
 	unsorted  uint64 // no replica has more records left to sort; see executor.deletePrefix
@@ -69,10 +70,11 @@ func (h *head) fields() []*uint64 {
 		&h.floorSlot, &h.now, &h.quota, &h.unsorted, &h.live, &h.dead, &h.timed, &h.bytes}
 }
 
-// headSize is the size of the head at level 1. From level 2 on, slack follows, and from level 4 on the ceiling.
+// headSize is the size of the head at level 1. From level 2 on, slack follows, from level 4 on the ceiling,
+// and from level 7 on the base.
 const (
 	headSize    = 8 + 15*8
-	headSizeMax = headSize + 2*8
+	headSizeMax = headSize + 3*8
 )
 
 // marshal appends the head as it appears in a snapshot of the current format.
@@ -86,6 +88,9 @@ func (h *head) marshal(dst []byte) []byte {
 	}
 	if h.level >= feature.Shortage {
 		dst = le.AppendUint64(dst, h.ceiling)
+	}
+	if h.level >= feature.Renumbering {
+		dst = le.AppendUint64(dst, h.base)
 	}
 	return dst
 }
@@ -113,6 +118,14 @@ func (h *head) unmarshal(p []byte) (rest []byte, err error) {
 		return nil, fmt.Errorf("%w: head of level %d", ErrMalformed, h.level)
 	}
 	h.ceiling = le.Uint64(p)
+	p = p[8:]
+	switch {
+	case h.level < feature.Renumbering:
+		return p, nil
+	case len(p) < 8:
+		return nil, fmt.Errorf("%w: head of level %d", ErrMalformed, h.level)
+	}
+	h.base = le.Uint64(p)
 	return p[8:], nil
 }
 
@@ -162,9 +175,19 @@ func (h *head) expired(r record) bool {
 func (h *head) visible(r record) item {
 	switch {
 	case r == nil:
-		return item{version: h.floor, slot: wire.Slot(h.floorSlot)}
+		return item{version: h.versionOf(nil), slot: wire.Slot(h.floorSlot)}
 	case h.expired(r):
-		return item{key: r.key(), version: r.version() + 1, slot: h.slot}
+		return item{key: r.key(), version: h.versionOf(r) + 1, slot: h.slot}
 	}
-	return r.item()
+	it := r.item()
+	it.version = h.versionOf(r)
+	return it
+}
+
+// versionOf returns the version of the key whose record is r, which may be nil.
+func (h *head) versionOf(r record) uint64 {
+	if r == nil {
+		return max(h.floor, h.base)
+	}
+	return max(r.version(), h.base)
 }

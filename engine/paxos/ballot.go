@@ -12,6 +12,8 @@ type ballots struct {
 	pairs   bool   // whether ballots come in pairs of one fast and one classic ballot (ModeFast)
 	counter uint32 // highest ballot counter seen
 	jump    uint32 // how much peers' messages may still raise counter; replenished on each tick
+
+	expected uint32 // see ExpectCounter
 }
 
 // ballotRefill is the average amount per tick by which other nodes may raise the ballot counter. It is far more than
@@ -23,17 +25,22 @@ func (bs *ballots) tick() { bs.jump = min(bs.jump+ballotRefill, wire.BallotJumpM
 // tooHigh reports whether b would raise the ballot counter by more than is currently allowed. The limit keeps a faulty
 // peer from exhausting the counter.
 func (bs *ballots) tooHigh(b wire.Ballot) bool {
-	return b.Counter() > bs.counter && b.Counter()-bs.counter > bs.jump
+	known := max(bs.counter, bs.expected)
+	return b.Counter() > known && b.Counter()-known > bs.jump
 }
 
 // see raises the ballot counter to match b, a ballot received from a peer. The caller must have checked that tooHigh(b)
 // is false.
 func (bs *ballots) see(b wire.Ballot) {
 	if c := b.Counter(); c > bs.counter {
-		bs.jump -= c - bs.counter
+		bs.jump -= c - min(c, max(bs.counter, bs.expected))
 		bs.counter = c
 	}
 }
+
+// ExpectCounter tells the replica that a rise of the ballot counter up to the given one is no sign of a faulty peer.
+// A restored node's first counter follows the clock, and the nodes of one cluster may be restored weeks apart.
+func (r controls) ExpectCounter(counter uint32) { r.ballots.expected = counter }
 
 // use notes that this replica has used ballot b.
 func (bs *ballots) use(b wire.Ballot) { bs.counter = max(bs.counter, b.Counter()) }

@@ -168,6 +168,8 @@ type Applier struct {
 	checksum uint32            // log checksum up to that slot, or 0 if unknown
 	members  paxos.Memberships // the value as of the last applied slot
 
+	jump *snapshotter.Position // where the next slot jumps to, until that is saved; otherwise nil
+
 	upkeeping bool // the last call of Config.SetUpkeep passed a job
 
 	uuid  UUID        // the value as of the last applied slot
@@ -375,7 +377,9 @@ func (a *Applier) handle(it *item) {
 		it.done <- err
 	case itemSnapshot:
 		a.shared.snapAsked.Store(false)
-		if a.store != nil {
+		if a.jump != nil {
+			a.finishJump()
+		} else if a.store != nil {
 			a.store.maintain(it)
 		} else if it.vacate && a.snapshots.Vacate(a.applied) || it.asked || a.snapshots.Due(a.applied) {
 			a.snapshot()

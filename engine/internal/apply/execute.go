@@ -34,8 +34,8 @@ type runBlock struct {
 func (a *Applier) slot(it *item) {
 	c, size := &it.chosen, int64(it.chosen.Frame.Len())
 	a.shared.backlog.Release(size)
-	if c.Slot <= a.applied {
-		// A snapshot that includes this slot was restored while the slot was waiting in the queue.
+	if c.Slot <= a.applied || a.jump != nil || a.startJump(c) {
+		// A snapshot that includes this slot was restored while the slot was waiting in the queue, or the log jumps over it.
 		c.Frame.Release()
 		if it.inflight != nil {
 			a.requests.FailInflight(it.inflight, wire.StatusUnknown)
@@ -227,6 +227,7 @@ func (a *Applier) openOrClose(i int, blk wire.Block) {
 		a.applyUUID(UUID{d.Value, step != wire.FoundingOpen}, step == wire.FoundingAnew)
 	case wire.DirectiveLevels, wire.DirectiveResultsReset, wire.DirectiveSchema:
 		a.applyLevels(blk)
+	case wire.DirectiveJump: // it counts only if it is alone in its slot; see startJump
 	case wire.DirectiveTime:
 		a.sessions.Time = max(a.sessions.Time, int64(d.Value))
 	case wire.DirectiveTimeReset:

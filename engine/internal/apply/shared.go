@@ -24,6 +24,7 @@ type shared struct {
 	hashing       atomic.Bool   // the running hash of the results has started
 	uuidConfirmed atomic.Bool
 	wantApplied   atomic.Bool // set by ReportProgress
+	jumping       atomic.Bool // Applier.jump is set
 	snapAsked     atomic.Bool // an itemSnapshot is in the mailbox; set by the caller that queues it
 	dropQueued    atomic.Bool // set by DropQueued
 

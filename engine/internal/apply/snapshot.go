@@ -33,7 +33,8 @@ func (a *Applier) Vacate() bool {
 
 // RetrySnapshot asks the applier to check for an overdue snapshot, which it otherwise does only after applying a slot.
 func (a *Applier) RetrySnapshot(logBytes int64, applied wire.Slot) {
-	if a.snapshots.Overdue(logBytes, applied) && !a.shared.snapAsked.Swap(true) {
+	due := a.shared.jumping.Load() || a.snapshots.Overdue(logBytes, applied)
+	if due && !a.shared.snapAsked.Swap(true) {
 		a.put(item{kind: itemSnapshot})
 	}
 }
@@ -171,6 +172,14 @@ func (a *Applier) restore(f *snapshot.File) error {
 	if err != nil {
 		return err
 	}
+	a.publishRestored()
+	return nil
+}
+
+// publishRestored tells the loop that a durable snapshot has taken the state to the applied slot.
+func (a *Applier) publishRestored() {
+	a.jump = nil
+	a.shared.jumping.Store(false)
 	// Keep the stores in this order: restored, installed, then applied (in a.published). The event loop loads them in
 	// the reverse order.
 	a.shared.restored.Store(&Restored{a.applied, a.members, a.checksum})
@@ -178,7 +187,6 @@ func (a *Applier) restore(f *snapshot.File) error {
 	a.published()
 	a.host.Progressed()
 	a.Reader.answerWaiting()
-	return nil
 }
 
 // decode loads a snapshot or a checkpoint, and passes the state machine's part of it to state.

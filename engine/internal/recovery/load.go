@@ -11,6 +11,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/numbering"
 	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -79,6 +80,9 @@ type Loader struct {
 
 	// Load sets Refounded to the UUID of the last recovery as a new cluster, if group 1 has yet to apply one.
 	Refounded uint64
+
+	// Load sets Jumps to the slot of each group's jump that is not applied yet; see package numbering.
+	Jumps map[wire.GroupID]wire.Slot
 
 	// Load sets Evidence to all that the directory shows about lost votes.
 	Evidence doubt.Evidence
@@ -355,6 +359,7 @@ func inaccessible(g wire.GroupID, why error) error {
 // replay loads the log's records into the groups' states. If it returns nil, all those records are durable (see
 // wal.Log.Replay).
 func (l *Loader) replay() error {
+	l.Jumps = map[wire.GroupID]wire.Slot{}
 	return l.log.Replay(func(rec *wire.Record) error {
 		if rec.Kind == wire.KindRecMembers {
 			return nil
@@ -372,6 +377,9 @@ func (l *Loader) replay() error {
 		if rec.Group == 1 && rec.Kind == wire.KindLearn && rec.Slot > r.slot {
 			l.Refounded = cmp.Or(refoundedAs(wire.TrustedValue(rec.Frame)), l.Refounded)
 		}
+		if rec.Slot > r.slot && holdsJump(rec) {
+			l.Jumps[rec.Group] = rec.Slot
+		}
 		r.members.load(rec)
 		if r.trimmed > r.slot && !l.IsAuxiliary() {
 			return nil // the start will be refused, and the values after the gap could not be evicted
@@ -382,4 +390,10 @@ func (l *Loader) replay() error {
 		r.versions.load(rec, r.state.Chosen())
 		return nil
 	})
+}
+
+// holdsJump reports whether the value of rec is a jump.
+func holdsJump(rec *wire.Record) bool {
+	hasValue := rec.Kind == wire.KindAccept || rec.Kind == wire.KindLearn
+	return hasValue && numbering.Target(wire.TrustedValue(rec.Frame)) != 0
 }

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/apply"
@@ -20,17 +21,18 @@ import (
 
 // "Refounding" means disaster recovery: creating a new cluster from the data directories of an old one. The directories
 // may be copies, or belong to the nodes that survived the loss of a majority. The new log contains the old log, up to
-// the last slot in which any directory has a vote. A final entry sets a new cluster UUID.
+// the last slot in which any directory has a vote. Two final entries set a new cluster UUID and make the slots jump.
 
 // System is the machine on which a recovery runs.
 type System struct {
 	Files  func(dir string) (wal.FS, snapshot.FS) // the file systems that hold a directory; nil for the real ones
 	Random func() uint64
-	Tuning wal.Config // for the new log
+	Now    func() time.Time // the numbers of the new cluster follow it; if it is nil, they continue from the data
+	Tuning wal.Config       // for the new log
 }
 
 // OS is the real machine. The simulator has its own System.
-var OS = System{Random: rand.Uint64, Tuning: wal.Config{SegmentBytes: 4 << 20}}
+var OS = System{Random: rand.Uint64, Now: time.Now, Tuning: wal.Config{SegmentBytes: 4 << 20}}
 
 // at returns Settings that locate a data directory.
 func (sys *System) at(dir string) Settings {

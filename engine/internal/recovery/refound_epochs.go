@@ -3,19 +3,25 @@ package recovery
 import (
 	"fmt"
 
+	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/engine/internal/numbering"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// This file picks the ballots at which a refounded or restored cluster begins.
+// This file picks the slots and the ballots at which a refounded or restored cluster begins; see package numbering.
 
-// marginCounterMax is the highest ballot counter that a margin may lead to. Every margin uses up a part of the counter for
-// good, and an empty node accepts only counters up to math.MaxInt32. The rest is left for elections.
-const marginCounterMax = 1 << 30
+// jumpTarget returns the slot after which the new cluster continues in group g, or 0 if its slots do not jump.
+func (p *refounding) jumpTarget(g *api.RefoundedGroup) wire.Slot {
+	if p.sys.Now == nil {
+		return 0
+	}
+	return numbering.Jump(p.sys.Now(), max(g.Last, g.Chosen))
+}
 
 // checkMargin returns an error if the epoch margin is too large for group g.
 func (p *refounding) checkMargin(g wire.GroupID) error {
-	left := marginCounterMax - min(p.highestCounter(g), marginCounterMax)
+	left := numbering.CounterMax - min(p.highestCounter(g), numbering.CounterMax)
 	most := int(min(left, wire.BallotJumpMax/4)) / p.countersPerElection()
 	if m := p.c.EpochMargin; m < 0 || m > most {
 		return fmt.Errorf("engine: EpochMargin (--epoch-margin) is %d: need 0 to %d elections", m, most)
@@ -34,9 +40,14 @@ func (p *refounding) highestCounter(g wire.GroupID) (counter uint32) {
 	return counter
 }
 
-// firstPromise returns a ballot above all ballots of the old cluster, so that epochs keep rising.
-func (p *refounding) firstPromise(g wire.GroupID) wire.Ballot {
-	return wire.NewBallot(p.highestCounter(g)+uint32(1+p.countersPerElection()*p.c.EpochMargin), p.Node)
+// firstPromise returns a ballot above all ballots of the old cluster, so that epochs keep rising. The slots jump to target.
+func (p *refounding) firstPromise(g wire.GroupID, target wire.Slot) wire.Ballot {
+	counter := p.highestCounter(g) + uint32(1+p.countersPerElection()*p.c.EpochMargin)
+	counter = max(counter, numbering.Counter(target))
+	if target != 0 && p.config().Mode == paxos.ModeFast {
+		counter |= 1 // a lone vote for the jump binds the first leader only at a classic ballot
+	}
+	return wire.NewBallot(counter, p.Node)
 }
 
 func (p *refounding) countersPerElection() int {

@@ -154,7 +154,7 @@ func (s *source) load(c *Settings) error {
 		switch f := s.snaps[r.Group]; {
 		case r.Kind == wire.KindRecPromise:
 		case r.Kind != wire.KindRecTrim, auxiliary:
-			s.voted = true
+			s.voted = s.voted || !holdsJump(r) // a restore writes that vote
 			if r.Slot >= s.unproven[r.Group] {
 				delete(s.unproven, r.Group)
 			}

@@ -10,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/numbering"
 	"github.com/paxbench/paxbench/engine/internal/session"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -103,15 +104,13 @@ func (p *refounding) writeGroups(c *Settings, log *wal.Log, uuid uint64) error {
 				return err
 			}
 		}
+		var err error
 		if p.alone() {
-			if err := p.writeLog(log, g, uuid); err != nil {
-				return err
-			}
-			continue
+			err = p.writeLog(log, g, uuid)
+		} else {
+			err = p.writeFirstVote(log, g)
 		}
-		promise := wire.PromiseRecord(p.Cluster, g.Group, p.Node, p.firstPromise(g.Group), g.Snapshot, nil)
-		_, err := log.Append([]wire.Record{promise})
-		if promise.Frame.Release(); err != nil {
+		if err != nil {
 			return err
 		}
 	}
@@ -119,10 +118,33 @@ func (p *refounding) writeGroups(c *Settings, log *wal.Log, uuid uint64) error {
 	return err
 }
 
+// writeFirstVote writes the log of a member of a larger cluster: a vote for a jump, in the slot after the snapshot. Each
+// member votes for its own clock's target, at a ballot of its own. No such vote is chosen, and every promise reports one,
+// so the first leader must propose the one with the highest ballot before any command.
+func (p *refounding) writeFirstVote(log *wal.Log, g *api.RefoundedGroup) error {
+	target := p.jumpTarget(g)
+	ballot := p.firstPromise(g.Group, target)
+	recs := []wire.Record{wire.PromiseRecord(p.Cluster, g.Group, p.Node, ballot, g.Snapshot, nil)}
+	if target != 0 {
+		recs = append(recs, p.record(wire.KindAccept, g.Group, g.Snapshot+1, ballot, batchOf(numbering.Entry(target))))
+	}
+	_, err := log.Append(recs)
+	for _, r := range recs {
+		r.Frame.Release()
+	}
+	return err
+}
+
+// record returns the record of a value that follows a chosen slot.
+func (p *refounding) record(kind wire.Kind, g wire.GroupID, slot wire.Slot, b wire.Ballot, value wire.Batch) wire.Record {
+	m := wire.Message{Kind: kind, Group: g, From: p.Node, Ballot: b, Slot: slot, Chosen: slot - 1, Value: value}
+	return wire.Record{Kind: kind, Group: g, Ballot: b, Slot: slot, Chosen: slot - 1, Frame: m.Encode(p.Cluster)}
+}
+
 // writeSnapshot copies the snapshot f to the new directory, replacing its membership with the new cluster's.
 //
 // For a single-node cluster, the snapshot keeps the old cluster UUID and the client sessions, because replaying the old
-// log needs them. The last entry of that log then replaces the UUID and closes the sessions. The members of a larger
+// log needs them. An entry at the end of that log then replaces the UUID and closes the sessions. The members of a larger
 // cluster start without a log, so their snapshots must contain neither.
 func (p *refounding) writeSnapshot(c *Settings, f *snapshot.File) error {
 	file, err := f.Open()
@@ -194,8 +216,8 @@ func copySessions(w io.Writer, r io.Reader, keep bool) error {
 // refoundBytes is the amount of log written between syncs.
 const refoundBytes = 4 << 20
 
-// writeLog appends the slots after the group's snapshot as chosen values, followed by the block that sets the new
-// cluster UUID. The caller must sync the log.
+// writeLog appends the slots after the group's snapshot as chosen values, followed by the new cluster UUID and
+// the jump. The caller must sync the log.
 func (p *refounding) writeLog(log *wal.Log, g *api.RefoundedGroup, number uint64) error {
 	var recs []wire.Record
 	size := 0
@@ -209,14 +231,12 @@ func (p *refounding) writeLog(log *wal.Log, g *api.RefoundedGroup, number uint64
 		_, err := log.Append(recs)
 		return err
 	}
-	top := p.firstPromise(g.Group)
+	target := p.jumpTarget(g)
+	top := p.firstPromise(g.Group, target)
 	learn := func(slot wire.Slot, b wire.Ballot, value wire.Batch) error {
-		m := wire.Message{Kind: wire.KindLearn, Group: g.Group, From: p.Node, Ballot: b, Slot: slot, Chosen: slot - 1,
-			Value: value}
-		f := m.Encode(p.Cluster)
-		recs = append(recs, wire.Record{Kind: wire.KindLearn, Group: g.Group, Ballot: b, Slot: slot, Chosen: slot - 1,
-			Frame: f})
-		if size += f.Len(); size < refoundBytes {
+		rec := p.record(wire.KindLearn, g.Group, slot, b, value)
+		recs = append(recs, rec)
+		if size += rec.Frame.Len(); size < refoundBytes {
 			return nil
 		}
 		if err := flush(); err != nil {
@@ -227,7 +247,8 @@ func (p *refounding) writeLog(log *wal.Log, g *api.RefoundedGroup, number uint64
 	}
 	noop := emptyBatch()
 	err := paxos.Salvage(p.config(), g.Snapshot+1, p.states(g.Group), func(slot wire.Slot, v paxos.Salvaged) error {
-		if v.Ballot == 0 || v.Value.IsMembers() { // slots without a vote, and the old membership changes, become no-ops
+		// Slots without a vote, the old membership changes and the jump of an earlier recovery become no-ops.
+		if v.Ballot == 0 || v.Value.IsMembers() || numbering.Target(v.Value) != 0 {
 			return learn(slot, top, noop)
 		}
 		return learn(slot, v.Ballot, v.Value)
@@ -235,21 +256,34 @@ func (p *refounding) writeLog(log *wal.Log, g *api.RefoundedGroup, number uint64
 	if err != nil {
 		return err
 	}
-	blk := wire.Directive{Kind: wire.DirectiveUUID, Value: number, Arg: uint8(wire.FoundingAnew)}.Append(nil, identity.Level)
+	last := g.Last + 1
+	uuid := wire.Directive{Kind: wire.DirectiveUUID, Value: number, Arg: uint8(wire.FoundingAnew)}
+	if err := learn(last, top, batchOf(uuid)); err != nil {
+		return err
+	}
+	if target != 0 {
+		last++
+		if err := learn(last, top, batchOf(numbering.Entry(target))); err != nil {
+			return err
+		}
+	}
+	recs = append(recs, wire.PromiseRecord(p.Cluster, g.Group, p.Node, top, last, nil))
+	return flush()
+}
+
+// batchOf returns a value that holds only d.
+func batchOf(d wire.Directive) wire.Batch {
+	blk := d.Append(nil, identity.Level)
 	enc := make([]byte, wire.BatchHeaderSize, wire.BatchHeaderSize+len(blk))
 	wire.PutBatchHeader(enc, wire.BatchBlocks, wire.CompressNone, 1, 0, len(blk), len(blk))
 	value, err := wire.ParseBatch(append(enc, blk...))
 	if err != nil {
 		panic("BUG: engine: " + err.Error())
 	}
-	if err := learn(g.Last+1, top, value); err != nil {
-		return err
-	}
-	recs = append(recs, wire.PromiseRecord(p.Cluster, g.Group, p.Node, top, g.Last+1, nil))
-	return flush()
+	return value
 }
 
-// refoundedAs returns the new cluster UUID if v is the last value that writeLog writes, and otherwise 0.
+// refoundedAs returns the new cluster UUID if v is the value with which writeLog sets it, and otherwise 0.
 func refoundedAs(v wire.Batch) uint64 {
 	if v.BlockCount() == 1 && !v.Compressed() {
 		it := v.Blocks()

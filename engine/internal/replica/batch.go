@@ -61,7 +61,7 @@ func (l *Loop) batch() {
 		return // a leadership transfer is in progress
 	}
 	p.starved = l.room() <= 0
-	if l.overloaded() {
+	if l.overloaded() || l.awaitsJump() {
 		l.applier.ReportProgress() // ask the applier to wake the loop when it advances; see also awaitDurable
 		return
 	}

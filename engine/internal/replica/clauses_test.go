@@ -68,7 +68,7 @@ func TestWhatCountsAsAVote(t *testing.T) {
 		"joined node":              {paxos.Status{}, true, 0},
 	} {
 		f, cluster := newFixture(t, 0), &votingCluster{}
-		f.cluster, f.votedBefore, f.backupSlot, f.c.Join = cluster, false, 5, c.join
+		f.cluster, f.votedBefore, f.recovered.backup, f.c.Join = cluster, false, 5, c.join
 		f.publish(c.st)
 		if f.publish(c.st); cluster.calls != c.calls {
 			t.Errorf("%s: %d calls, want %d", name, cluster.calls, c.calls)

@@ -124,6 +124,7 @@ type Config struct {
 	Lease     time.Duration
 	Window    int
 	Batching  batching.Config
+	Clock     func() int64 // the wall clock, in nanoseconds since the Unix epoch
 	WallTime  func() int64 // if not nil, gives each batch its time
 
 	FirstToken uint64 // start of the read tokens, which must not repeat an earlier run's; see paxos.ReadIndex
@@ -176,5 +177,6 @@ type coreControls interface {
 	ReleaseChange(refusal string)
 	CancelJoin(wire.NodeID) (paxos.Outcome, error)
 	ProbeDisk()
+	ExpectCounter(uint32)
 	LimitReplies(send, hold int64)
 }

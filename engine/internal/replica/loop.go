@@ -86,8 +86,8 @@ type Loop struct {
 	retired       bool        // it has resigned because it is about to close
 	diverged      bool        // the core has found a divergence, so none of its later output may be used
 	proposingUUID bool        // a cluster UUID proposal is in flight
-	backupSlot    wire.Slot   // last slot restored from a backup; the slots up to it do not count as votes of this node
-	votedBefore   bool        // the node's identity already records that it has voted
+	recovered     recovered
+	votedBefore   bool // the node's identity already records that it has voted
 }
 
 // New returns a loop that queues events until Start is called.
@@ -119,7 +119,9 @@ func New(c Config, h Host, cluster Cluster, m Monitor) *Loop {
 func (l *Loop) Start(core *paxos.Replica, backupSlot wire.Slot) {
 	l.core = core
 	l.controls = hidden.In(core)
-	l.backupSlot = backupSlot
+	l.recovered.backup = backupSlot
+	l.recovered.promised = core.Status().Promised
+	l.expectBallots()
 	l.subscribers = subscribers{log: core, skips: &l.applier.Skips}
 	l.clock.start(l.host.Now(), l.c.Tick)
 	l.publish(core.Status())

@@ -132,7 +132,7 @@ func newFixture(t *testing.T, lease time.Duration) *fixture {
 	f.Loop = New(Config{
 		Group: 1, Node: 1, Tick: time.Millisecond, Lease: lease, Window: pc.Window, PeerItems: 64, PeerBytes: 1 << 20,
 		SyncBacklog: 1 << 20, ApplyBacklog: 1 << 20, TailBytes: 1 << 20,
-		Gate: &pacing.Gate{},
+		Gate: &pacing.Gate{}, Clock: func() int64 { return 0 },
 		Load: &Load{}, Requests: requests, Applier: f.applier, Snapshots: snapshots, Log: log, Stages: Stages{s, s, s, s, s},
 	}, s, s, nil)
 	f.Start(paxos.New(pc, paxos.NewState(0)), 0)

@@ -53,6 +53,9 @@ func (l *Loop) beginChange(ch paxos.Change) (paxos.Outcome, error) {
 	if l.controls.ChangeEnded() { // the event does not name its change, so ch would get the outcome of the previous one
 		return paxos.Busy, nil
 	}
+	if l.leading() && l.awaitsJump() {
+		return paxos.Busy, nil
+	}
 	if l.cancelsJoin(ch) {
 		outcome, err := l.controls.CancelJoin(ch.Remove)
 		if outcome == paxos.Taken {

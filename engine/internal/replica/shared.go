@@ -175,7 +175,7 @@ func (l *Loop) publish(st paxos.Status) {
 	l.publishLeadership(&st)
 	// A node that joined the cluster later counts a promise as a vote, because it can become a member before it has
 	// accepted any value.
-	voted := st.LastVoted > l.backupSlot
+	voted := l.recovered.voted(&st)
 	if !l.votedBefore && (voted || l.c.Join && st.Promised != 0) {
 		l.votedBefore = true
 		l.cluster.Voted()

@@ -105,6 +105,7 @@ func (l *Loop) afterTicks(before uint64) {
 	l.checkLogFull()
 	l.load.setBehind(st.Heard > st.Chosen)
 	if before/RoundTripTicks != l.clock.ticks/RoundTripTicks {
+		l.expectBallots()
 		if d, ok := l.host.RoundTrip(st.Leader); ok { // the election timeout allows for the round trip
 			l.core.RoundTrip(int(d / l.c.Tick))
 		}

@@ -37,9 +37,7 @@ func (k *Keeper) Begin() *Job {
 	if k.stopping() {
 		return nil
 	}
-	select {
-	case k.busy <- struct{}{}:
-	default:
+	if !k.Claim() {
 		return nil // retried after the next slot
 	}
 	if k.store != nil {
@@ -63,9 +61,7 @@ func (k *Keeper) Begin() *Job {
 // Read takes a view of the state, and passes its snapshot to hash in the background, without writing a file. It then calls
 // done with the result, or with nil after an error or while a snapshot is being written. Only the applier may call it.
 func (k *Keeper) Read(take func() (api.Snapshot, error), hash func(io.Reader) ([]byte, error), done func([]byte)) {
-	select {
-	case k.busy <- struct{}{}:
-	default:
+	if !k.Claim() {
 		done(nil)
 		return
 	}

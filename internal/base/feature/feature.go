@@ -55,5 +55,6 @@ const (
 
 // Level 7, unreleased.
 const (
-	Divergence = 7 // replicas compare typed states of every size, and one that differs stops
+	Divergence  = 7 // replicas compare typed states of every size, and one that differs stops
+	Renumbering = 7 // the slots of a recovered cluster jump, and the versions of its keys with them
 )

@@ -31,7 +31,7 @@ type refoundConfig struct {
 	yes    bool
 }
 
-const epochMarginHelp = "start the leaders' epochs this many elections above those in the data; lock tokens do not rise"
+const epochMarginHelp = "start the leaders' epochs at least this many elections above those in the data, even if the clock is behind"
 
 func newRefound(a *app) *cobra.Command {
 	c := &refoundConfig{}

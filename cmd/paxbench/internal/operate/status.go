@@ -124,11 +124,7 @@ func (c *statusConfig) show(w io.Writer, answer *diagnose.Status, failed error) 
 				"cluster": c.ClusterID,
 				"error":   failed.Error()})
 		}
-		e := cli.JSONEncoder(w)
-		if c.watch == 0 {
-			e.SetIndent("", " ")
-		}
-		return e.Encode(answer)
+		return cli.WriteWithBallots(w, answer, c.watch == 0)
 	}
 	text, clearScreen := "", ""
 	if c.watch != 0 {
