@@ -16,8 +16,9 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/measure"
 	"github.com/paxbench/paxbench/engine/internal/monitor"
 	"github.com/paxbench/paxbench/engine/internal/presort"
+	"github.com/paxbench/paxbench/engine/internal/quorumclock"
 	"github.com/paxbench/paxbench/engine/internal/scrub"
-	"github.com/paxbench/paxbench/engine/internal/timewatch"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -37,6 +38,7 @@ type duties struct {
 	monitor     *monitor.Monitor
 	scrubber    *scrub.Scrubber
 	speed       *handover.Watch
+	time        *quorumclock.Clock
 }
 
 // startDuties starts a goroutine for each periodic duty. They end when the node stops, or if they have nothing to do.
@@ -45,7 +47,7 @@ func (n *Node) startDuties() {
 	run(n.runAdmission)
 	run(n.speed.Run)
 	run(n.scrubber.Run)
-	run(func() { timewatch.Run(&n.view) })
+	run(n.time.Run)
 	run(func() { presort.Run(&n.view, n.cpu.Cores) })
 	if n.watchesHeadroom() {
 		n.headroom.Step()
@@ -76,6 +78,7 @@ func (n *Node) createDuties() {
 	n.view = duty.Node{
 		Host: dutyHost{n}, ID: c.Node, Auxiliary: c.Auxiliary, Mode: c.Mode, Tick: c.Tick, Log: n.log, Stopping: n.stopping,
 	}
+	n.time = quorumclock.New(&n.view, dutyHost{n})
 	n.certificate = certwatch.New(&n.view, c.TLS)
 	n.monitor = monitor.New(&n.view, monitor.Config{
 		Groups: c.Groups, Leases: c.Lease != 0, MinElectionTicks: c.minElectionTicks, ElectionTicks: c.ElectionTicks,
@@ -85,7 +88,7 @@ func (n *Node) createDuties() {
 	n.headroom = headroom.NewWatch(&n.view, headroom.Config{
 		WarnOnly: c.ShortageWarnOnly, VirtualDisk: c.FS != nil, Snapshotting: n.snapshotting.Load,
 		Dir: c.Dir, LogDir: c.walDir(), SnapshotDir: c.snapDir(), StoreDir: c.settings().StoreDir(1),
-		Level: func() int { return n.admission.LevelsAbove(identity.Levels{}).Level },
+		Level: func() int { return n.admission.LevelsAbove(identity.Levels{}).Level }, Time: n.time.Now,
 	})
 	n.waiting = headroom.LogWait{Log: n.log, Dir: c.walDir(), Now: n.nanotime, Simulated: n.driver != nil}
 	speed := handover.Config{
@@ -123,7 +126,7 @@ func (n *Node) loadDuties() {
 	}
 }
 
-// dutyHost implements duty.Host and handover.Links for a node.
+// dutyHost implements duty.Host, handover.Links and quorumclock.Cluster for a node.
 type dutyHost struct{ n *Node }
 
 func (h dutyHost) Now() int64                       { return h.n.leaseTime() }
@@ -137,10 +140,19 @@ func (h dutyHost) Send(to wire.NodeID, kind wire.Kind, report []byte) {
 	h.n.net.Send(to, m.Encode(h.n.c.Cluster))
 }
 
-// ReadsSpeed is false for a peer without a connection, which may return with an older build.
 func (h dutyHost) ReadsSpeed(peer wire.NodeID) bool {
-	connected := h.n.tcp == nil || h.n.tcp.PeerAddr(peer) != ""
-	return connected && h.n.admission.ReadsSpeed(peer)
+	return h.connected(peer) && h.n.admission.ReadsSpeed(peer)
+}
+
+func (h dutyHost) SharesClocks() bool { return h.n.admission.Levels().Level >= feature.QuorumTime }
+
+func (h dutyHost) ReadsClock(peer wire.NodeID) bool {
+	return h.connected(peer) && h.n.admission.ReadsClock(peer)
+}
+
+// connected reports whether a peer has a connection. One that has none may return with an older build.
+func (h dutyHost) connected(peer wire.NodeID) bool {
+	return h.n.tcp == nil || h.n.tcp.PeerAddr(peer) != ""
 }
 
 func (h dutyHost) Reconnect(peer wire.NodeID) bool {

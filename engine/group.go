@@ -81,7 +81,8 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 			Learn: g.stages.Learn},
 	}
 	if _, ok := sm.(Clocked); ok {
-		rc.WallTime = n.wallTime
+		n.time.Need()
+		rc.BatchTime = n.time.Now
 	}
 	if n.driver != nil {
 		g.driver = n.driver.groups[id-1]

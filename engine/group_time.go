@@ -2,13 +2,18 @@ package engine
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/paxbench/paxbench/wire"
 )
 
-// ResetTime sets the group's replicated time to the leader's clock, even if that moves it back. Call it after a leader's
-// clock has been far ahead and has been corrected; until then, a [Clocked] state machine's time does not advance. It must
-// be called on the leader, and returns ErrNotUpgraded or the errors of [Group.Propose].
+// ResetTime sets the group's replicated time to that of the voters' clocks, even if that moves it back. Call it after a
+// majority of them have been far ahead and have been corrected; until then, a [Clocked] state machine's time does not
+// advance. It must be called on the leader, and returns ErrNotUpgraded or the errors of [Group.Propose].
 func (g *Group) ResetTime(ctx context.Context) error {
-	return g.proposeAtLevel(ctx, 1, wire.Directive{Kind: wire.DirectiveTimeReset, Value: uint64(g.node.wallTime())})
+	now, ok := g.node.time.Now()
+	if !ok {
+		return fmt.Errorf("%w: no majority of the voters has told this node its clock yet: try again", ErrBusy)
+	}
+	return g.proposeAtLevel(ctx, 1, wire.Directive{Kind: wire.DirectiveTimeReset, Value: uint64(now)})
 }

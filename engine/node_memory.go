@@ -29,6 +29,10 @@ func (n *Node) newStateMachine(g wire.GroupID) StateMachine {
 	if s, ok := sm.(upkeep.Watched); ok {
 		s.UseWatchMemory(n.budget().Watches)
 	}
+	if s, ok := sm.(upkeep.Timed); ok {
+		n.time.Need()
+		s.UseQuorumTime(n.time.Now)
+	}
 	if s := upkeep.BoundedOf(sm); s != nil {
 		s.Growth().UseProposer(func(cmd []byte) { n.Group(g).upkeep.proposeAnywhere(cmd) })
 	}

@@ -78,6 +78,8 @@ func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
 		n.receiveReport(f, n.speed.Receive)
 	case wire.KindCapacity:
 		n.receiveReport(f, n.headroom.Receive)
+	case wire.KindClock:
+		n.receiveReport(f, n.time.Receive)
 	case wire.KindSnapAck:
 		var m wire.Message
 		if err := wire.DecodeMessage(f, &m); err != nil {
@@ -94,9 +96,13 @@ func (n *Node) receive(from wire.NodeID, f *wire.Buffer) {
 	}
 }
 
-// isReport reports whether f is a Speed or a Capacity frame.
+// isReport reports whether f is a frame from a peer's duty.
 func isReport(f *wire.Buffer) bool {
-	return f.Len() >= wire.HeaderSize && (flow.KindOf(f) == wire.KindSpeed || flow.KindOf(f) == wire.KindCapacity)
+	if f.Len() < wire.HeaderSize {
+		return false
+	}
+	kind := flow.KindOf(f)
+	return kind == wire.KindSpeed || kind == wire.KindCapacity || kind == wire.KindClock
 }
 
 // receiveReport passes a peer's report to a duty, and releases f.

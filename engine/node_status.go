@@ -8,7 +8,6 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/headroom"
 	"github.com/paxbench/paxbench/engine/internal/identity"
-	"github.com/paxbench/paxbench/engine/internal/timewatch"
 )
 
 // NodeStatus is the node-wide part of a Status. Nodes running older builds omit it.
@@ -116,7 +115,7 @@ func (n *Node) about(g *Group) NodeStatus {
 	files := n.wal.Stats()
 	s := NodeStatus{
 		Version: n.c.Version, Groups: n.c.Groups, UptimeNanos: int64(time.Since(n.started)),
-		LogDiskBytes: files.Size, StartsAlone: n.admission.StartsAlone(), TimeAheadNanos: int64(timewatch.Ahead(&n.view)),
+		LogDiskBytes: files.Size, StartsAlone: n.admission.StartsAlone(), TimeAheadNanos: int64(n.time.Ahead()),
 		Level: n.admission.Levels().Level, LevelSupported: identity.Level,
 		StateMachineVersionSupported: n.c.StateMachineVersion, HoldUpgrade: n.c.HoldUpgrade,
 		CPULimitCores: n.cpu.Limit().Cores, CPUThrottled: n.cpu.Throttled(), BatchIntervalNanos: n.gate.Interval(),

@@ -230,11 +230,12 @@ func (d *Driver) runsInline() bool { return d != nil && d.c.Inline != nil }
 func (d *GroupDriver) Group() *Group { return d.g }
 
 // Watch runs one tick of the node's monitor, which detects failed peers on behalf of idle groups. It also compares
-// the node's speed with its peers' when that is due.
+// the node's speed and clock with its peers' when that is due.
 func (d *Driver) Watch() {
 	if d.Err() == nil {
 		d.n.monitor.Tick()
 		d.n.speed.StepIfDue()
+		d.n.time.Step()
 	}
 }
 

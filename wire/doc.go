@@ -96,6 +96,7 @@
 //	53 Capacity      0                bytes i64 | asks u8 | pauses u8; ballot, slot and chosen 0
 //	54 InviteCheck   directory ID     -; ballot and chosen 0; slot = the ID of the node to invite
 //	55 InviteCheckAck                 as InviteCheck
+//	56 Clock         0                Unix nanoseconds i64 | asks u8; ballot, slot and chosen 0
 //
 // Kinds 27 to 31 are sent only to a peer that has announced them in the handshake. Older builds do not support them.
 // Over a transport without a handshake, a SnapAck of slot 0 announces kinds 30 and 31. Kinds 48 to 51 are sent from

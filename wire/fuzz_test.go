@@ -75,7 +75,7 @@ func FuzzDecodeMessage(f *testing.F) {
 		KindMembers,
 		KindAny, KindFastAccepted, KindFastChosen, KindResign, KindLease, KindBack, KindSeen, KindHeld, KindSum,
 		KindReadIndex, KindReadIndexAck, KindForward, KindPiece, KindReceipt, KindInvite, KindDescriptor, KindHashes,
-		KindPresent, KindSpeed, KindCapacity, KindInviteCheck, KindInviteCheckAck)
+		KindPresent, KindSpeed, KindCapacity, KindInviteCheck, KindInviteCheckAck, KindClock)
 }
 
 func FuzzDecodeRecord(f *testing.F) {

@@ -154,6 +154,8 @@ func peerVectors(t testing.TB) []vector {
 	vs = append(vs, frameVector("speed", "Speed, whose report is opaque here", speed.Encode(testCluster)))
 	capacity := Message{Kind: KindCapacity, Group: 1, From: testNode, Data: []byte{0, 0, 16, 0, 0, 0, 0, 0, 1, 0}}
 	vs = append(vs, frameVector("capacity", "Capacity of 1 MiB, from level 4 on", capacity.Encode(testCluster)))
+	clock := Message{Kind: KindClock, Group: 1, From: testNode, Data: append(le.AppendUint64(nil, 1.8e18), 1)}
+	vs = append(vs, frameVector("clock", "Clock that asks for an answer, from level 7 on", clock.Encode(testCluster)))
 	for _, kind := range []Kind{KindInviteCheck, KindInviteCheckAck} {
 		m := Message{Kind: kind, Group: testGroup, From: testNode, Slot: 4, Round: 0xd1}
 		vs = append(vs, frameVector(strings.ToLower(kind.String()), kind.String()+" for node 4, from level 6 on", m.Encode(testCluster)))

@@ -79,6 +79,9 @@ const (
 	KindInviteCheckAck
 )
 
+// KindClock is a frame with a node's wall clock. It is sent from level 7 on.
+const KindClock Kind = 56
+
 // descriptorMax limits the text of a Descriptor message, in bytes.
 const descriptorMax = 8 << 10
 
@@ -140,6 +143,7 @@ var kinds = [kindRecEnd]kindInfo{
 	KindHashes:       {"Hashes", MessageSize + hashSize, MessageSize + hashesMax*hashSize, false},
 	KindPresent:      {"Present", MessageSize, MessageSize, false},
 	KindSpeed:        {"Speed", MessageSize + 1, MessageSize + SnapChunkBytes, false},
+	KindClock:        {"Clock", MessageSize + 1, MessageSize + descriptorMax, false},
 	KindCapacity:     {"Capacity", MessageSize + 1, MessageSize + descriptorMax, false},
 
 	KindInviteCheck:    {"InviteCheck", MessageSize, MessageSize, false},

@@ -203,7 +203,7 @@ func (m *Message) decodeTail(tail []byte) (err error) {
 		m.Total, m.Span, m.Data = le.Uint64(tail), le.Uint64(tail[8:]), tail[pieceTail:]
 	case KindSnapAck:
 		m.Total = le.Uint64(tail)
-	case KindForward, KindDescriptor, KindHashes, KindSpeed, KindCapacity:
+	case KindForward, KindDescriptor, KindHashes, KindSpeed, KindCapacity, KindClock:
 		m.Data = tail
 	case KindMembers:
 		var n int
@@ -272,7 +272,7 @@ func (m *Message) check() error {
 		ok = m.Ballot != 0 && m.Slot != 0
 	case KindDescriptor, KindHashes:
 		ok = m.Ballot == 0 && m.Slot == 0 && m.Chosen == 0 && (m.Kind == KindDescriptor || validHashes(m.Data))
-	case KindSpeed, KindCapacity:
+	case KindSpeed, KindCapacity, KindClock:
 		ok = m.Ballot == 0 && m.Slot == 0 && m.Chosen == 0
 	case KindForward:
 		h, err := ParseHeader(m.Data)
@@ -372,7 +372,7 @@ func (m *Message) Encode(c ClusterID) *Buffer {
 		tail = pieceTail + len(m.Data)
 	case KindSnapAck:
 		tail = snapTail
-	case KindForward, KindDescriptor, KindHashes, KindSpeed, KindCapacity:
+	case KindForward, KindDescriptor, KindHashes, KindSpeed, KindCapacity, KindClock:
 		tail = len(m.Data)
 	case KindMembers:
 		tail = len(m.Members)
@@ -409,7 +409,7 @@ func (m *Message) Encode(c ClusterID) *Buffer {
 		le.PutUint64(rest, m.Total)
 	case KindMembers:
 		copy(rest, m.Members)
-	case KindForward, KindDescriptor, KindHashes, KindSpeed, KindCapacity:
+	case KindForward, KindDescriptor, KindHashes, KindSpeed, KindCapacity, KindClock:
 		copy(rest, m.Data)
 	case KindFastAccepted, KindFastChosen:
 		le.PutUint64(rest, m.Tag)

@@ -181,7 +181,7 @@ func genMessage(t *rapid.T) Message {
 		m.Total = m.Offset + uint64(len(m.Data)) + rapid.Uint64Range(0, 1<<20).Draw(t, "rest")
 	case KindReceipt:
 		m.Ballot, m.Chosen, m.Round = 0, 0, rapid.Uint64().Draw(t, "broken")
-	case KindDescriptor, KindHashes, KindSpeed, KindCapacity:
+	case KindDescriptor, KindHashes, KindSpeed, KindCapacity, KindClock:
 		h := Hash{m.Slot, rapid.Uint64().Draw(t, "hash"), rapid.Bool().Draw(t, "results")}
 		m = Message{Kind: m.Kind, Group: m.Group, From: m.From, Data: AppendHashes(nil, []Hash{h})}
 	case KindBack, KindReadIndex, KindInvite:

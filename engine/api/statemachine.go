@@ -138,10 +138,9 @@ type Digester interface {
 }
 
 // Clocked is an optional interface for a state machine that needs the time, for example to expire keys. The engine
-// calls SetTime before each Apply. now is the leader's clock when it proposed the batch. It is the same on every
-// replica and in every replay, and it never goes backwards: if a leader's clock is behind, the time does not advance
-// until that clock has caught up. It also advances only with commands. Only Group.ResetTime moves it back, to repair
-// the effect of a clock that was far ahead.
+// calls SetTime before each Apply. now is the time that a majority of the voters' clocks had reached, within 250 ms, when
+// the leader proposed the batch. It is the same on every replica and in every replay, never goes backwards, and advances
+// only with commands. Only Group.ResetTime moves it back, after a majority's clocks were far ahead.
 //
 // Any method SetTime(time.Time) makes a state machine Clocked, so don't use that name for anything else. It is not
 // called for the commands that the group executed before it had a Clocked state machine.

@@ -25,6 +25,8 @@ type executor struct {
 	lockQueue lockQueue
 	propose   func(cmd []byte) // see upkeep.Growth.UseProposer; it is nil if the engine has given none
 
+	quorumTime func() (unixNano int64, ok bool) // see UseQuorumTime; it is nil without an engine
+
 	header  cleanup.Header // of the current command; zero if it has none
 	handled int            // the keys that its step has handled
 

@@ -35,7 +35,8 @@ func holdsReceipts(key []byte) bool { return len(key) == 4 && key[0] == 0xff && 
 // does, the result is the first one again, or StatusReused if cmd differs. The store remembers an id for at least 10
 // minutes, measured between the times now of the callers. If that leaves no space for id, the result is StatusBusy.
 // From level 3 on, a time that is far ahead does not keep its id for longer than the ids that follow it.
-// From level 5 on, the leader's clock counts too while a voter is short of memory or disk space.
+// From level 5 on, the cluster's time counts too while a voter is short of memory or disk space. Package kvclient passes
+// that time as now, so that no single clock can shorten the 10 minutes.
 //
 // A repeated result leaves out the value that a cas found. If the result of a multi exceeds 256 bytes, the repetition
 // has StatusTooLarge in place of each value that is longer than 8 bytes.
@@ -44,6 +45,21 @@ func AppendOnce(dst []byte, id string, now time.Time, cmd []byte) []byte {
 	dst = appendKey(dst, OpOnce, []byte{0xff, 0xff, idSum[16], idSum[17]})
 	dst = append(append(dst, idSum[:requestAt]...), cmdSum[:timeAt-requestAt]...)
 	return append(le.AppendUint64(dst, uint64(now.Unix())), cmd...)
+}
+
+// UseQuorumTime is for the engine, which gives the store the time of a majority's clocks.
+func (x *executor) UseQuorumTime(now func() (unixNano int64, ok bool)) { x.quorumTime = now }
+
+// appendTime answers changes.QueryTime.
+func (x *executor) appendTime(dst []byte) []byte {
+	if x.quorumTime == nil {
+		return binary.AppendVarint(dst, time.Now().Unix())
+	}
+	now, ok := x.quorumTime()
+	if !ok {
+		return dst
+	}
+	return binary.AppendVarint(dst, now/int64(time.Second))
 }
 
 // once executes a command made by AppendOnce.

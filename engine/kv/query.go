@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/fields"
@@ -223,7 +222,7 @@ func (x *executor) Query(dst, req []byte) (_ []byte, err error) {
 	case req[0] == locks.QueryState:
 		dst, err = x.queryLock(dst, req[1:])
 	case req[0] == changes.QueryTime && len(req) == 1:
-		dst = binary.AppendVarint(dst, time.Now().Unix())
+		dst = x.appendTime(dst)
 	case req[0] == queryDigest && len(req) == 1:
 		dst = appendDigest(dst, Digest{uint64(x.hash), x.slot, x.rows, x.commands})
 	case req[0] == queryStats && len(req) == 1:

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/quorumclock"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -25,7 +26,8 @@ func (c *clocked) Apply(s wire.Slot, b wire.Batch, out *engine.Replies) {
 	c.observed.Apply(s, b, out)
 }
 
-// checkTime checks that a slot has the same time on every replica, and that the time never goes backwards (S8).
+// checkTime checks that a slot has the same time on every replica, that the time never goes backwards, and that
+// it is not ahead of a majority's clocks (S8).
 func (o *oracle) checkTime(p *proc, s wire.Slot, now int64) {
 	switch first, seen := o.times[s]; {
 	case seen && now != first:
@@ -33,6 +35,8 @@ func (o *oracle) checkTime(p *proc, s wire.Slot, now int64) {
 	case seen:
 	case now < o.lastTime:
 		o.w.fail("S8", p.id, s, "the replicated time goes back from %d to %d", o.lastTime, now)
+	case now > o.lastTime && o.w.aheadOfMajority(now):
+		o.w.fail("S8", p.id, s, "the replicated time %d is ahead of a majority's clocks", now)
 	default:
 		if o.times == nil {
 			o.times = map[wire.Slot]int64{}
@@ -40,4 +44,22 @@ func (o *oracle) checkTime(p *proc, s wire.Slot, now int64) {
 		o.times[s], o.lastTime = now, now
 		o.w.counts["slots with a time"]++
 	}
+}
+
+// aheadOfMajority reports whether no majority's clocks have reached a time. They never go back. It judges only clusters
+// whose voters are all processes, and that have had the highest level from the start.
+func (w *world) aheadOfMajority(now int64) bool {
+	if !w.k.Standing || w.k.Upgrade || w.k.Changes || len(w.procs) != w.k.Nodes {
+		return false
+	}
+	w.counts["times compared with a majority's clocks"]++
+	// A reading of a peer's clock advances at the reader's rate.
+	slack := int64(quorumclock.Tolerance) + int64(w.now-epoch)*2*clockRate/1e6
+	reached := 0
+	for _, p := range w.procs {
+		if p.wallClock()+slack >= now {
+			reached++
+		}
+	}
+	return reached <= len(w.procs)/2
 }

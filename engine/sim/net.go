@@ -296,7 +296,7 @@ func (t *port) Send(to wire.NodeID, f *wire.Buffer) bool {
 		// frame as if the real node had sent it, so that the oracle reports a violation.
 		from = t.p.w.proc(t.p.id)
 	}
-	if !slices.Contains([]wire.Kind{wire.KindPiece, wire.KindReceipt, wire.KindSpeed, wire.KindCapacity}, m.Kind) {
+	if !slices.Contains([]wire.Kind{wire.KindPiece, wire.KindReceipt, wire.KindSpeed, wire.KindCapacity, wire.KindClock}, m.Kind) {
 		from.reps[m.Group-1].noteSent(&m)
 		t.p.w.oracles[m.Group-1].sent(from, to, &m)
 	}

@@ -69,6 +69,11 @@ func (a *Controller) ReadsSpeed(peer wire.NodeID) bool {
 	return a.c.Descriptor != nil && a.c.Descriptor.ReadsSpeed(peer)
 }
 
+// ReadsClock reports whether a peer's build reads Clock frames.
+func (a *Controller) ReadsClock(peer wire.NodeID) bool {
+	return a.levelWith(peer) >= feature.QuorumTime
+}
+
 // raiseLevels completes a rolling upgrade as far as the members' builds allow, and reports whether nothing is left to do.
 // It needs to know all the members, so it waits until this node is ready and has confirmed them.
 func (a *Controller) raiseLevels() (done bool) {

@@ -16,7 +16,8 @@ import (
 // ceilings exchanges capacities with the other voters, and sets the ceilings of the stores that this node leads.
 type ceilings struct {
 	n        *duty.Node
-	level    func() int // see Config.Level
+	level    func() int           // see Config.Level
+	time     func() (int64, bool) // see Config.Time
 	voters   Voters
 	throttle Throttle
 
@@ -112,7 +113,8 @@ func (c *ceilings) propose(room Range, all bool, now int64) {
 		c.groups = make([]groupCeiling, len(n.Groups))
 		c.purgers = make([]receiptPurger, len(n.Groups))
 	}
-	purges := c.level() >= feature.ReceiptExpiry
+	wall, timeKnown := c.time()
+	purges := timeKnown && c.level() >= feature.ReceiptExpiry
 	for i, g := range n.Groups {
 		leads := n.Mode == paxos.ModeMulti && n.Leads(g)
 		proposes := all || leads
@@ -121,7 +123,7 @@ func (c *ceilings) propose(room Range, all bool, now int64) {
 		}
 		c.groups[i].propose(g, room, now)
 		if purges {
-			c.purgers[i].step(n, g, now)
+			c.purgers[i].step(g, now, wall)
 		}
 	}
 }

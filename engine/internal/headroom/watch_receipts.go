@@ -20,14 +20,14 @@ type receiptPurger struct {
 // purgePause is the time between two commands while most receipts are still needed, in nanoseconds.
 const purgePause = int64(5 * time.Second)
 
-// step proposes the purge of the next part, if that is due.
-func (p *receiptPurger) step(n *duty.Node, g *duty.Group, now int64) {
+// step proposes the purge of the next part, if that is due. wall is the time of the voters' clocks.
+func (p *receiptPurger) step(g *duty.Group, now, wall int64) {
 	if g.Applier.Sizes.ReceiptLists() == 0 || now < p.dueAt.Load() || p.proposing.Swap(true) {
 		return
 	}
 	p.dueAt.Store(now + purgePause)
 	p.part = (p.part + 1) % upkeep.ReceiptParts
-	if g.Propose(upkeep.AppendPurgeReceipts(nil, p.part, n.WallTime()/int64(time.Second)), p) != nil {
+	if g.Propose(upkeep.AppendPurgeReceipts(nil, p.part, wall/int64(time.Second)), p) != nil {
 		p.proposing.Store(false)
 	}
 }

@@ -125,7 +125,9 @@ type Config struct {
 	Window    int
 	Batching  batching.Config
 	Clock     func() int64 // the wall clock, in nanoseconds since the Unix epoch
-	WallTime  func() int64 // if not nil, gives each batch its time
+
+	// BatchTime, if not nil, gives each batch its time. While it has none, commands wait.
+	BatchTime func() (unixNano int64, ok bool)
 
 	FirstToken uint64 // start of the read tokens, which must not repeat an earlier run's; see paxos.ReadIndex
 

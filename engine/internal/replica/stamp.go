@@ -14,11 +14,11 @@ type stamp struct {
 
 // A stamper makes the stamp of each batch.
 type stamper struct {
-	applier  *apply.Applier
-	core     interface{ Status() paxos.Status }
-	cluster  interface{ EntryLevel() int }
-	mode     paxos.Mode
-	wallTime func() int64 // nil if batches get no time
+	applier *apply.Applier
+	core    interface{ Status() paxos.Status }
+	cluster interface{ EntryLevel() int }
+	mode    paxos.Mode
+	time    func() (unixNano int64, ok bool) // nil if batches get no time
 
 	buffer []byte
 }
@@ -30,8 +30,12 @@ func (t *stamper) next() (s stamp, ok bool) {
 		return stamp{}, false
 	}
 	s.encoded = t.buffer[:0]
-	if t.wallTime != nil {
-		time := wire.Directive{Kind: wire.DirectiveTime, Value: uint64(t.wallTime())}
+	if t.time != nil {
+		now, ok := t.time()
+		if !ok {
+			return stamp{}, false
+		}
+		time := wire.Directive{Kind: wire.DirectiveTime, Value: uint64(now)}
 		s.encoded = time.Append(s.encoded, t.cluster.EntryLevel())
 		s.blocks++
 	}

@@ -181,7 +181,7 @@ func (h *hooked) read(ctx context.Context, req []byte) ([]byte, error) {
 // intervene. A scan must not hold a full page for every group.
 func TestBounds(t *testing.T) {
 	cluster, _ := start(t, 1)
-	ctx, g := t.Context(), local{cluster.Nodes[1].Group(1)}
+	ctx, g := t.Context(), localGroup(cluster.Nodes[1].Group(1))
 	h := &hooked{group: g, before: func() { must(g.do(ctx, kv.AppendIncr(nil, []byte("k"), 1))) }}
 	if _, err := emulateOnce(ctx, h, "id", kv.AppendIncr(nil, []byte("k"), 1), onceAttempts); !errors.Is(err, engine.ErrBusy) {
 		t.Errorf("emulated, on a busy key: %v", err)

@@ -14,18 +14,19 @@ import (
 type group interface {
 	do(ctx context.Context, cmd []byte) ([]byte, error)
 	read(ctx context.Context, req []byte) ([]byte, error)
+	clock() *atomic.Pointer[clockReading] // the cache of clusterTime
 	close() error
 }
 
 // Local returns a client that uses a node in this process. The node need not be the leader.
 func Local(node *engine.Node) *Client {
-	return newLocal(node, func(g *engine.Group) group { return local{g} })
+	return newLocal(node, func(g *engine.Group) group { return localGroup(g) })
 }
 
 // LocalStale is like Local, but Get and Scan read the node's own replica without a round trip. They may therefore miss
 // writes, as engine.Group.QueryStale does.
 func LocalStale(node *engine.Node) *Client {
-	return newLocal(node, func(g *engine.Group) group { return stale{local{g}} })
+	return newLocal(node, func(g *engine.Group) group { return stale{localGroup(g)} })
 }
 
 func newLocal(node *engine.Node, access func(*engine.Group) group) *Client {
@@ -40,10 +41,16 @@ type stale struct{ local }
 
 func (s stale) read(ctx context.Context, req []byte) ([]byte, error) { return s.g.QueryStale(ctx, req) }
 
-type local struct{ g *engine.Group }
+type local struct {
+	g       *engine.Group
+	reading *atomic.Pointer[clockReading]
+}
+
+func localGroup(g *engine.Group) local { return local{g, new(atomic.Pointer[clockReading])} }
 
 func (l local) do(ctx context.Context, cmd []byte) ([]byte, error)   { return l.g.Do(ctx, cmd) }
 func (l local) read(ctx context.Context, req []byte) ([]byte, error) { return l.g.Read(ctx, req) }
+func (l local) clock() *atomic.Pointer[clockReading]                 { return l.reading }
 func (l local) close() error                                         { return nil }
 
 // Dial connects to a cluster. It ignores c.Group, because each key determines its group. It refuses a cluster that runs
@@ -71,8 +78,8 @@ func Dial(ctx context.Context, c client.Config) (*Client, error) {
 
 // remote is a group of a cluster in other processes. It opens its session on first use.
 type remote struct {
-	config client.Config
-	clock  atomic.Pointer[clockReading]
+	config  client.Config
+	reading atomic.Pointer[clockReading]
 
 	mu     sync.Mutex
 	client *client.Client
@@ -90,6 +97,8 @@ func (r *remote) dial(ctx context.Context) (_ *client.Client, err error) {
 	}
 	return r.client, err
 }
+
+func (r *remote) clock() *atomic.Pointer[clockReading] { return &r.reading }
 
 func (r *remote) close() error {
 	r.mu.Lock()

@@ -15,6 +15,7 @@ import (
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/internal/changes"
 	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
+	"github.com/paxbench/paxbench/internal/base/await"
 )
 
 // Errors of writes that have an idempotency key. The write was not executed.
@@ -58,33 +59,35 @@ func writeOnce(ctx context.Context, g group, id string, cmd []byte) (kv.Result, 
 	return r, err
 }
 
-// clockReading is the leader's Unix time, and the value of clock.Lease when it arrived. That clock counts a suspend.
-type clockReading struct{ leader, at int64 }
+// clockReading is the cluster's Unix time, and the value of clock.Lease when it arrived. That clock counts a suspend.
+type clockReading struct{ cluster, at int64 }
 
-// clusterTime returns the time by a node's clock. A receipt with the time of a client's wrong clock would evict other
-// callers' receipts early.
+// clusterTime returns the time of a majority of the nodes' clocks. A receipt with the time of one wrong clock would evict
+// other callers' receipts early, or be evicted early itself.
 func clusterTime(ctx context.Context, g group) (time.Time, error) {
-	if p, ok := g.(paced); ok {
-		g = p.group
-	}
-	r, ok := g.(*remote)
-	if !ok {
-		return time.Now(), nil
-	}
-	c := r.clock.Load()
-	if c == nil || time.Duration(clock.Lease()-c.at) > time.Minute {
-		p, err := r.read(ctx, []byte{changes.QueryTime})
-		if err != nil && !errors.Is(err, kv.ErrQuery) {
+	cached := g.clock()
+	c := cached.Load()
+	for c == nil || time.Duration(clock.Lease()-c.at) > clockReadingLife {
+		p, err := g.read(ctx, []byte{changes.QueryTime})
+		seconds, n := binary.Varint(p)
+		switch {
+		case errors.Is(err, kv.ErrQuery): // older builds don't tell their time
+			seconds = time.Now().Unix()
+		case err != nil:
 			return time.Time{}, err
+		case n <= 0: // the node has just started, and has yet to hear the other clocks
+			if err := await.Sleep(ctx, retryPause); err != nil {
+				return time.Time{}, fmt.Errorf("kv: the write was not sent, because no majority has told its time: %w", err)
+			}
+			continue
 		}
-		c = &clockReading{time.Now().Unix(), clock.Lease()}
-		if seconds, n := binary.Varint(p); err == nil && n > 0 { // older builds don't tell their time
-			c.leader = seconds
-		}
-		r.clock.Store(c)
+		c = &clockReading{seconds, clock.Lease()}
+		cached.Store(c)
 	}
-	return time.Unix(c.leader, clock.Lease()-c.at), nil
+	return time.Unix(c.cluster, clock.Lease()-c.at), nil
 }
+
+const clockReadingLife = time.Minute
 
 // The rest of this file serves clusters and watches that are not upgraded. It maintains the lists of receipts that
 // package kv describes, as v0.3.0 does.

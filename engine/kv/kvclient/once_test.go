@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -69,6 +70,8 @@ type direct struct {
 	store *kv.KV
 }
 
+func (d direct) clock() *atomic.Pointer[clockReading] { return new(atomic.Pointer[clockReading]) }
+
 func (d direct) read(_ context.Context, req []byte) ([]byte, error) { return d.store.Query(nil, req) }
 
 func (d direct) do(_ context.Context, cmd []byte) ([]byte, error) {
@@ -115,5 +118,23 @@ func TestOnceSurvivesWrongClocks(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// The node that serves an HTTP client must date a key by the cluster's time too, and not by its own clock.
+func TestLocalOnceUsesClusterTime(t *testing.T) {
+	t.Parallel()
+	const skew = -24 * time.Hour
+	cluster := testcluster.New(t, 1, true, func(n testcluster.NodeConfig) (*engine.Node, error) {
+		return engine.Open(engine.Config{Node: n.Node, Cluster: 7, Members: n.Members, Dir: n.Dir, Bootstrap: n.Bootstrap,
+			Listener: n.Listener, Logger: testcluster.Logger(t), SegmentBytes: 1 << 20,
+			NewStateMachine: func(wire.GroupID) engine.StateMachine { return skewed{kv.New(), skew} }})
+	})
+	c, ctx := Local(cluster.Nodes[1]), t.Context()
+	sum, fresh := sha256.Sum256([]byte("id")), receipt{Time: time.Now().Add(skew).Unix()}
+	full := must(binary.Append(nil, binary.LittleEndian, slices.Repeat([]receipt{fresh}, receipts.Max)))
+	must(do(ctx, c.groups[0], kv.AppendPut(nil, append([]byte(reserved), sum[16:18]...), full)))
+	if _, err := c.Once("id").Put(ctx, "k", nil); !errors.Is(err, ErrOnceBusy) {
+		t.Errorf("fresh receipts were dropped: %v", err)
 	}
 }

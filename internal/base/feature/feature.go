@@ -57,4 +57,5 @@ const (
 const (
 	Divergence  = 7 // replicas compare typed states of every size, and one that differs stops
 	Renumbering = 7 // the slots of a recovered cluster jump, and the versions of its keys with them
+	QuorumTime  = 7 // the voters tell each other their clocks, and the time is that of a majority
 )

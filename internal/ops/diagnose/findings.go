@@ -169,7 +169,7 @@ func (s *Status) memberFindings(m *Member) (all []Finding) {
 		"automatically", "does not vote: %s", st.Waiting)
 	add(st.Waiting == "" && st.WriteNanos > int64(writeHung), "check its disk and the kernel log, and "+slowDiskRemedy,
 		"does not vote: its disk has not finished a write for %s", units.Duration(st.WriteNanos))
-	add(st.TimeAheadNanos > 0, "correct the clock that is wrong; if it was a leader's, then call Group.ResetTime",
+	add(st.TimeAheadNanos > 0, "correct the clock that is wrong; if a majority's clocks were ahead, then call Group.ResetTime",
 		"has a clock that is %s behind the replicated time", units.Duration(st.TimeAheadNanos))
 	recovery := s.recoveryRemedy(m)
 	add(st.Suspect != "", recovery, "does not vote until it has recovered: %s; %s", st.Suspect, s.recoveryProgress(m))

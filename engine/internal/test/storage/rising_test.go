@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"strconv"
 	"testing"
@@ -11,7 +10,6 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
@@ -150,15 +148,11 @@ func TestLargestEpochMargin(t *testing.T) {
 	}
 }
 
-// A leader's wrong clock stops the replicated time. Every node must report that, and ResetTime must repair it for good.
+// A majority's wrong clocks stop the replicated time. Every node must report that, and ResetTime must repair it for good.
 func TestResetTime(t *testing.T) { rig.WithBothStores(t, testResetTime) }
 
 func testResetTime(t *testing.T, store func(*engine.Config)) {
-	var log fake.Lines
-	c := rig.NewCluster(t, 3, false, func(c *engine.Config) {
-		tellingTime(store)(c)
-		c.Logger = slog.New(slog.NewTextHandler(&log, nil))
-	})
+	c := rig.NewCluster(t, 3, false, tellingTime(store))
 	jumpTime(c, time.Now().AddDate(14, 0, 0))
 	reported := func(want bool) {
 		t.Helper()
@@ -170,7 +164,6 @@ func testResetTime(t *testing.T, store func(*engine.Config)) {
 		}
 	}
 	reported(true)
-	testcluster.Eventually(t, "every node logs it", func() bool { return log.With("the replicated time is ahead") == 3 })
 	time.Sleep(time.Second) // the nodes learn each other's builds
 	if err := c.Followers(c.Leader())[0].Group(1).ResetTime(t.Context()); !errors.Is(err, engine.ErrNotLeader) {
 		t.Errorf("on a follower: %v", err)

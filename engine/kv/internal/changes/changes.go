@@ -18,7 +18,7 @@ import (
 const (
 	QueryAwait = 0x40 + iota // succeeds if QueryNext has news, and otherwise fails with a notice.Pending
 	QueryNext                // returns an Answer
-	QueryTime                // returns the node's wall clock as a varint of Unix seconds, for idempotency keys
+	QueryTime                // returns the cluster's time as a varint of Unix seconds, or nothing if it is not known yet
 )
 
 // FeedPrefixMax is the length of a feed's prefix at most, which lets QueryAwait fit in an admin operation. A watch with
