@@ -138,7 +138,13 @@ func (c *Client) DeleteIf(ctx context.Context, key string, version uint64) (uint
 
 // DeletePrefix removes the values of all keys that start with prefix, and returns their number. It works in short steps,
 // between which other writes go on, so it is not atomic. An error matches engine.ErrUnknown if some keys were deleted.
+//
+// An empty prefix, which usually means that a variable is not set, fails with engine.ErrInvalid.
 func (c *Client) DeletePrefix(ctx context.Context, prefix string) (deleted uint64, err error) {
+	if prefix == "" {
+		return 0, fmt.Errorf("kv: an empty prefix would delete every key, so nothing was deleted: name a prefix: %w",
+			engine.ErrInvalid)
+	}
 	if _, err := c.groupOf(prefix); err != nil {
 		return 0, err
 	}

@@ -207,21 +207,30 @@ func TestBounds(t *testing.T) {
 
 // With an idempotency key, each step of a prefix deletion starts at the prefix. It must not get stuck among the
 // idempotency records, which it may not delete.
-func TestDeleteEverythingOnce(t *testing.T) {
+func TestDeletePrefixOfReceiptsOnce(t *testing.T) {
 	_, dial := start(t, 1)
 	c, ctx := dial(), t.Context()
 	var writers sync.WaitGroup
 	for w := range 200 {
 		writers.Go(func() {
 			for i := range 50 {
-				must(c.Once(fmt.Sprint(w, ".", i)).Put(ctx, fmt.Sprint(w), nil))
+				must(c.Once(fmt.Sprint(w, ".", i)).Put(ctx, "\xff"+fmt.Sprint(w), nil))
 			}
 		})
 	}
 	writers.Wait()
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	if n, err := c.Once("all").DeletePrefix(ctx, ""); n != 200 || err != nil {
+	if n, err := c.Once("all").DeletePrefix(ctx, "\xff"); n != 200 || err != nil {
 		t.Errorf("%d keys, %v", n, err)
+	}
+}
+
+// A prefix from a variable that is not set must not delete every key.
+func TestDeleteEmptyPrefix(t *testing.T) {
+	c, ctx := &Client{groups: []group{direct{store: kv.New()}}}, t.Context()
+	must(c.Put(ctx, "key", nil))
+	if n, err := c.DeletePrefix(ctx, ""); n != 0 || !errors.Is(err, engine.ErrInvalid) {
+		t.Errorf("deleted %d keys: %v", n, err)
 	}
 }

@@ -208,7 +208,9 @@ func TestWatchFallsBehind(t *testing.T) {
 		defer stop()
 		from()
 		first, _, _ := plain()
-		must(c.DeletePrefix(ctx, ""))
+		for digit := range 10 {
+			must(c.DeletePrefix(ctx, fmt.Sprint(digit)))
+		}
 		for i := range 50 { // until the node has dropped the deletions from its feeds
 			time.Sleep(time.Second)
 			must(c.Put(ctx, fmt.Sprint("other", i), nil))
