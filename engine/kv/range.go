@@ -86,11 +86,11 @@ func parseRange(req []byte) (q keyRange, ok bool) {
 	return q, !d.Bad
 }
 
-// long reports whether req asks for a large page of a scan. The first page under a prefix does not count. Most prefixes
-// have few keys, and in the background each query of a batch would cost a round trip.
+// long reports whether req asks for a large page of a scan. In the background, each query of a batch costs a round trip, so
+// package kvclient tries a small page first.
 func long(req []byte) bool {
 	q, ok := parseRange(req)
-	return ok && q.limit > 128 && (len(q.prefix) == 0 || !bytes.Equal(q.from, q.prefix))
+	return ok && q.limit > 128
 }
 
 // appendPage appends an encoded RangePage.

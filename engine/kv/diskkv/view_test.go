@@ -51,7 +51,7 @@ func TestPagesInTheBackground(t *testing.T) {
 			}
 		}
 		for _, req := range [][]byte{nil, kv.AppendQueryGet(nil, []byte("1")), kv.AppendQueryLive(nil, nil, nil, 128, 0),
-			kv.AppendQueryLive(nil, []byte("lock/"), nil, 4096, 0), kv.AppendQueryLive(nil, nil, nil, 0, 0)[:2]} {
+			kv.AppendQueryLive(nil, []byte("lock/"), nil, 128, 0), kv.AppendQueryLive(nil, nil, nil, 0, 0)[:2]} {
 			if c.QueryConcurrency(req) != 0 {
 				t.Errorf("%s: query %q runs in the background", name, req)
 			}

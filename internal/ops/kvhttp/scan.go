@@ -10,7 +10,7 @@ import (
 const (
 	scanDefault  = 1000 // entries
 	scanMax      = 10_000
-	scanBytesMax = 1 << 20 // a page ends with the entry that exceeds it
+	scanBytesMax = 1 << 20 // a page ends with the entry that exceeds it; see kvclient.Client.ScanPage
 )
 
 type page struct {
@@ -20,23 +20,20 @@ type page struct {
 
 func (h *Handler) scan(ctx context.Context, r *request) (_ any, err error) {
 	q, p := r.query, page{Entries: []Entry{}}
-	limit, size := scanDefault, 0
+	limit := scanDefault
 	if q.Has("limit") {
 		if limit, err = strconv.Atoi(q.Get("limit")); err != nil || limit < 1 || limit > scanMax {
 			return p, invalid("limit must be a number from 1 to %d", scanMax)
 		}
 	}
-	for e, err := range h.replica.Scan(ctx, q.Get("prefix"), q.Get("from")) {
-		if err != nil {
-			return p, err
-		}
-		if len(p.Entries) == limit || size > scanBytesMax {
-			q = maps.Clone(q) // the request may be run again
-			q.Set("from", e.Key)
-			p.Next = "/v1/scan?" + q.Encode()
-			break
-		}
-		p.Entries, size = append(p.Entries, EntryOf(e)), size+len(e.Key)+len(e.Value)
+	entries, next, err := h.replica.ScanPage(ctx, q.Get("prefix"), q.Get("from"), limit)
+	for _, e := range entries {
+		p.Entries = append(p.Entries, EntryOf(e))
 	}
-	return p, nil
+	if next != "" {
+		q = maps.Clone(q) // the request may be run again
+		q.Set("from", next)
+		p.Next = "/v1/scan?" + q.Encode()
+	}
+	return p, err
 }
