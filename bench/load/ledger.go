@@ -57,6 +57,8 @@ type absentBaseline = hidden.Field[struct {
 	// AbsentVersions, if set, gives the range of versions from which a key without a Baseline may have started. If the
 	// store has deleted keys, or was ever compacted, a new key starts above the highest purged version.
 	AbsentVersions func(key uint32) (lowest, highest uint64)
+	// RestoredVersion, if set, gives the version from which a key's writes count in a restored store; see kv.Stats.Base.
+	RestoredVersion func(key uint32) uint64
 }]
 
 // sessionID identifies a session. Session numbers are unique only within a group.

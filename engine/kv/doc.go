@@ -82,7 +82,8 @@
 // written meanwhile, even if it was then deleted and purged. For a key without a value, it can also fail because other
 // keys were purged. Expiry counts as a deletion.
 //
-// A restore or a refound lifts all keys to one version, which is above any that the old cluster may have handed out.
+// After a restore or a refound, writes count from Stats.Base, which is above any version that the old cluster may have
+// handed out. A key that has a value keeps its version until then.
 //
 // # Queries
 //

@@ -94,7 +94,7 @@ func (x *executor) applyBatch(s wire.Slot, b wire.Batch, out *engine.Replies, bl
 	}
 }
 
-// Renumber is for the engine, which calls it when the slots of a recovered cluster jump to s. It lifts every version above
+// Renumber is for the engine, which calls it when the slots of a recovered cluster jump to s. It lifts all later versions above
 // those that the old cluster may have handed out, and ends the watches from before.
 func (x *executor) Renumber(s wire.Slot) {
 	x.level = max(x.level, feature.Renumbering)

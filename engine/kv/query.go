@@ -104,6 +104,7 @@ type Stats struct {
 	Quota    uint64 // the limit for Bytes, or 0 if there is none
 	Upgraded bool   // the store executes the commands that builds up to f9f75f0a lack
 	Level    uint64 // the level in force; it follows the cluster's with the next command, and never falls
+	Base     uint64 // the version from which writes count after a restore or a refound, or 0
 }
 
 // AppendQueryStats appends a query for the store's Stats, which takes constant time.
@@ -113,13 +114,19 @@ func (h *head) appendStats(dst []byte) []byte {
 	for _, n := range [...]uint64{h.live, h.dead, h.timed, h.bytes, h.quota, h.level} {
 		dst = binary.AppendUvarint(dst, n)
 	}
+	if h.base != 0 {
+		dst = binary.AppendUvarint(dst, h.base)
+	}
 	return dst
 }
 
 // DecodeStats decodes the answer to a stats query. It ignores fields that a later build may append.
 func DecodeStats(p []byte) (Stats, error) {
 	d := decode(p)
-	s := Stats{d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint(), false, d.Uvarint()}
+	s := Stats{d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint(), d.Uvarint(), false, d.Uvarint(), 0}
+	if len(d.Rest) > 0 {
+		s.Base = d.Uvarint()
+	}
 	s.Upgraded = s.Level > 0
 	return s, d.err()
 }

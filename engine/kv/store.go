@@ -50,7 +50,7 @@ type head struct {
 	nextRow   uint64 // the row of the next new key
 	floor     uint64 // the highest purged version, which is the version of every key without a record
 	floorSlot uint64 // the last slot in which a purged key was written
-	base      uint64 // no key has a lower version, whatever its record says; see Renumber
+	base      uint64 // every write gives a key a higher version than this; see Renumber
 	now       uint64 // the store's clock, in milliseconds
 	slack     uint64 // milliseconds that the next tick may take beyond tickMax; 0 below level 2
 	unsorted  uint64 // no replica has more records left to sort; see executor.deletePrefix
@@ -180,11 +180,14 @@ func (h *head) visible(r record) item {
 		return item{key: r.key(), version: h.versionOf(r) + 1, slot: h.slot}
 	}
 	it := r.item()
-	it.version = h.versionOf(r)
+	if !it.present {
+		it.version = h.versionOf(r)
+	}
 	return it
 }
 
-// versionOf returns the version of the key whose record is r, which may be nil.
+// versionOf returns the version from which the next write of a key counts. Its record is r, which may be nil. A value from
+// before a restore shows the lower version in its record.
 func (h *head) versionOf(r record) uint64 {
 	if r == nil {
 		return max(h.floor, h.base)

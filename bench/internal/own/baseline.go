@@ -23,6 +23,7 @@ import (
 type baseline struct {
 	live, deleted map[uint32]uint64 // their versions
 	purged        []uint64          // each group's highest purged version, above which new keys start
+	restored      []uint64          // each group's kv.Stats.Base
 	valueBytes    int               // the mean size of a sample of their values, or 0 if none was taken
 }
 
@@ -48,6 +49,9 @@ func (r *Subject) prepareStore(ctx context.Context) error {
 			rooms, err = r.readRooms(ctx, points)
 		}
 		if err == nil {
+			for _, room := range rooms {
+				r.base.restored = append(r.base.restored, room.Base)
+			}
 			return r.admit(rooms)
 		}
 		if time.Since(begun) > electLimit {
@@ -195,6 +199,7 @@ func (r *Subject) allowForCompaction(ctx context.Context, from []admin.ReadPoint
 	if err != nil {
 		return err
 	}
+	hidden.In(r.loaded.Ledger).RestoredVersion = func(key uint32) uint64 { return b.restored[r.config.groupOf(key)] }
 	hidden.In(r.loaded.Ledger).AbsentVersions = func(key uint32) (lowest, highest uint64) {
 		g := r.config.groupOf(key)
 		if version, ok := b.deleted[key]; ok {

@@ -236,7 +236,10 @@ func TestConvertAndRefound(t *testing.T) {
 	c.Dir = filepath.Dir(config.Dir)
 	c.Start(1)
 	c.dial()
-	c.write(1)
+	r := must(kv.DecodeResult(must(c.client.Do(t.Context(), kv.AppendIncr(nil, []byte("k"), 1)))))
+	if sum, _ := r.Int(); sum != 101 {
+		t.Errorf("increment 101 returned %d", sum)
+	}
 }
 
 // failing fails the method that is named in fault, after it has done its work.

@@ -41,8 +41,8 @@ func (c *Client) Once(id string) *Client {
 // writeOnce executes cmd unless the store has a receipt for id.
 func writeOnce(ctx context.Context, g group, id string, cmd []byte) (kv.Result, error) {
 	// A node writes for HTTP clients, which have not chosen a new build. Watches of v0.3.0 skip kv.OpOnce, so the node
-	// prefers the commands of that release.
-	if _, ok := g.(local); ok {
+	// prefers the commands of that release. They need to predict a version, which jumps after a restore.
+	if l, ok := g.(local); ok && l.neverRestored(ctx) {
 		r, err := emulateOnce(ctx, g, id, cmd, localOnceAttempts)
 		if !errors.Is(err, errContended) && !errors.Is(err, engine.ErrNotUpgraded) && !errors.Is(err, engine.ErrTooLarge) {
 			return r, err
@@ -57,6 +57,22 @@ func writeOnce(ctx context.Context, g group, id string, cmd []byte) (kv.Result, 
 		return emulateOnce(ctx, g, id, cmd, onceAttempts)
 	}
 	return r, err
+}
+
+// neverRestored reports whether it is certain that the store's versions have never jumped. That cannot change while the
+// node runs, because a linearizable read follows the jump.
+func (l local) neverRestored(ctx context.Context) bool {
+	base := l.learned.base.Load()
+	if base == nil {
+		p, err := l.read(ctx, kv.AppendQueryStats(nil))
+		stats, malformed := kv.DecodeStats(p)
+		if err != nil || malformed != nil {
+			return false
+		}
+		base = &stats.Base
+		l.learned.base.Store(base)
+	}
+	return *base == 0
 }
 
 // clockReading is the cluster's Unix time, and the value of clock.Lease when it arrived. That clock counts a suspend.

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -136,5 +137,24 @@ func TestLocalOnceUsesClusterTime(t *testing.T) {
 	must(do(ctx, c.groups[0], kv.AppendPut(nil, append([]byte(reserved), sum[16:18]...), full)))
 	if _, err := c.Once("id").Put(ctx, "k", nil); !errors.Is(err, ErrOnceBusy) {
 		t.Errorf("fresh receipts were dropped: %v", err)
+	}
+}
+
+// The first write after a restore makes a key's version jump. A write with an idempotency key must return the real one.
+func TestOnceAfterRestore(t *testing.T) {
+	cluster, _ := start(t, 1)
+	ctx := t.Context()
+	before := must(Local(cluster.Nodes[1]).Put(ctx, "k", nil))
+	cluster.Stop(1)
+	restored := t.TempDir()
+	plan := must(engine.PlanRefounding(engine.RefoundConfig{From: []string{filepath.Join(cluster.Dir, "1")},
+		Dir: filepath.Join(restored, "1")}))
+	must(0, errors.Join(plan.Write(), plan.Close()))
+	cluster.Dir = restored
+	c := Local(cluster.Start(1))
+	kept := must(c.Get(ctx, "k")).Version
+	written := must(c.Once("id").Put(ctx, "k", nil))
+	if read := must(c.Get(ctx, "k")).Version; kept != before || written != read || read <= before+1 {
+		t.Errorf("version %d is restored as %d; a write returns %d, and a read %d", before, kept, written, read)
 	}
 }

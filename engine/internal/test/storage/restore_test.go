@@ -69,7 +69,7 @@ func TestRestoreOnEveryNode(t *testing.T) {
 }
 
 // TestRequestBeforeTheOtherRestoredNodesStart sends a command to the first restored node while it is alone. In ModeBasic the
-// node reserves a slot for it. If that counted as a vote, the node would take its late peers for members that have lost
+// node accepts it, and starts a ballot for the restore's entry. If that counted as a vote, the node would take its late peers for members that have lost
 // their data, and refuse them for ever.
 func TestRequestBeforeTheOtherRestoredNodesStart(t *testing.T) {
 	basic := func(c *engine.Config) { c.Mode = paxos.ModeBasic }
@@ -84,7 +84,7 @@ func TestRequestBeforeTheOtherRestoredNodesStart(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	request.Go(func() { g.Propose(ctx, []byte("early")) }) // either outcome is valid
-	testcluster.Eventually(t, "the command has a slot", func() bool { return g.Status().InFlight > 0 })
+	testcluster.Eventually(t, "the node starts a ballot", func() bool { return g.Metrics().Ballots > 0 })
 	c.Start(2)
 	c.Start(3)
 	c.Commit("after")
