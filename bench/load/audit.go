@@ -227,6 +227,9 @@ func (l *Ledger) auditKey(f *Findings, groups int, key uint32, row *kv.Row) {
 		base = lowest
 		slack = highest - lowest
 	}
+	if restored := hidden.Get(&l.absentBaseline).RestoredVersion; restored != nil && row.Version > restored(key) {
+		base = max(base, restored(key))
+	}
 	if row.Version < base+acked {
 		f.Lost += min(base+acked-row.Version, l.base[key]+acked) // a new key had no earlier writes to lose
 		f.note("key %d: %d writes were acknowledged, but only %d were executed", key, acked,
