@@ -46,7 +46,9 @@ func (c *Client) ScanPage(ctx context.Context, prefix, from string, limit int) (
 	size := 0
 	for least := open.least(); least != nil; least = open.least() {
 		usedUp := len(least.page.Rows) == 0 && least.hasRead
-		if usedUp || len(entries) == limit || size > scanPageBytes {
+		full := len(entries) == limit || size > scanPageBytes
+		asked := least.hasRead || least.large != nil // otherwise its key is from, which the page may hold
+		if usedUp || full && asked {
 			return entries, string(least.key()), nil
 		}
 		if len(least.page.Rows) == 0 {
