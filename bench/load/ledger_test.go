@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 	"pgregory.net/rapid"
 )
@@ -139,6 +140,22 @@ func TestBaseline(t *testing.T) {
 	r.Ledger.Baseline(1, 7)
 	if f := r.Ledger.AuditKeys(cluster.keyRows(true)); !f.OK() {
 		t.Errorf("%+v", f)
+	}
+}
+
+// The first write of a restored key counts from a much higher version. The audit must allow for that, and no more.
+func TestRestoredBaseline(t *testing.T) {
+	const restored = 1 << 40
+	r, cluster := virtual(t, KV, time.Millisecond, Config{Clients: 1, Inflight: 1, Ops: 10, Keys: 1}, func(c *fakeCluster) {
+		name := string(AppendKey(nil, 0))
+		c.rows[name] = &kv.Row{Key: []byte(name), Present: true, Version: restored, Value: []byte("old")}
+	})
+	r.Ledger.Baseline(0, 7)
+	for _, base := range []uint64{restored - 1, restored, restored + 1} {
+		hidden.In(r.Ledger).RestoredVersion = func(uint32) uint64 { return base }
+		if f := r.Ledger.AuditKeys(cluster.keyRows(true)); f.OK() != (base == restored) {
+			t.Errorf("from version %d: %+v", base, f)
+		}
 	}
 }
 

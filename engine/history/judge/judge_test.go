@@ -517,3 +517,18 @@ func TestGroups(t *testing.T) {
 		t.Error("an impossible order was not detected")
 	}
 }
+
+// A load on a restored cluster reads a key's old version, and then writes a much higher one. That is no violation.
+func TestHistoryAfterRestore(t *testing.T) {
+	for seed := range uint64(20) {
+		s := newScript(seed)
+		s.reads = true
+		s.run(100)
+		s.calls = nil
+		s.slot = 1 << 40
+		s.kv.Renumber(s.slot)
+		if slots, keys := judgeBoth(s.run(100), false); slots.Violations+keys.Violations != 0 {
+			t.Fatalf("seed %d: %q %q", seed, slots.Findings, keys.Findings)
+		}
+	}
+}

@@ -97,7 +97,9 @@ func (h *History) realTime(r *Report, ops *keyOps) {
 func (o *keyOps) windows() (out [][]*event) {
 	from := 0
 	for i, e := range o.known {
-		if i-from >= windowOps && e.Version != o.known[i-1].Version {
+		jumps := !o.fresh && from == 0 && i > 0 && o.known[i-1].Version == o.known[0].Version &&
+			restoreJump(o.known[0].Version, e.Version) && readsFirst(o.known)
+		if jumps || i-from >= windowOps && e.Version != o.known[i-1].Version {
 			out = append(out, o.known[from:i])
 			from = i
 		}

@@ -86,6 +86,10 @@ func execute(s state, o *history.Op) (state, outcome) {
 // wrote reports whether an operation's result shows that it changed its key.
 func wrote(o *history.Op) bool { return o.Writes() && o.Status == kv.StatusOK }
 
+// restoreJump reports whether a key's version may have gone from one number to the other because the store was restored
+// before the history began. A restored value keeps its version, and its first write counts from a much higher one.
+func restoreJump(from, to uint64) bool { return to > from && to-from >= 1<<21 }
+
 // before returns the version that the key had before an operation, according to the operation's result.
 func before(o *history.Op) uint64 {
 	if wrote(o) {

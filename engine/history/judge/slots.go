@@ -99,6 +99,7 @@ type replay struct {
 	open    []int64 // send times of the writes with an unknown outcome, sorted
 	maybe   []*event
 	missing uint64 // number of missing versions attributed to those writes so far
+	jumped  bool   // see restoreJump
 }
 
 // execute replays the operations on a key and checks their results.
@@ -139,6 +140,10 @@ func (c *replay) step(e *event) {
 		c.begun, c.state = true, state{version: before(&e.Op)}
 	}
 	had := before(&e.Op)
+	if !c.h.fresh && !c.jumped && c.last == nil && restoreJump(c.state.version, had) {
+		c.jumped = true
+		c.state = state{version: had}
+	}
 	gap := had - c.state.version
 	if gap == 0 || gap > 1<<63 { // the version is as expected, or went backwards
 		next, want, ok := step(c.state, &e.Op)
