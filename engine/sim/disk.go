@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/paxbench/paxbench/engine/internal/numbering"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
@@ -190,6 +191,7 @@ type witnessed struct {
 	single bool      // whether the ballot applies to this slot only
 	any    bool      // whether the record is a vote at a fast ballot
 	change []byte    // the value, if it is a membership change
+	jump   wire.Slot // the value's target, if it is a jump
 	hash   uint64
 	tag    uint64 // identifies the value in Fast Paxos, or 0 if the value has no tag
 
@@ -388,6 +390,9 @@ func witness(p []byte) (r witnessed, ok bool) {
 		r.any = h.Kind == wire.KindAccept && wire.Scope(word(p, 24)) == wire.ScopeAny
 		if p[wire.AcceptHeadroom] == wire.BatchTagged {
 			r.tag = word(p, len(p)-wire.HeaderSize-wire.TagSize)
+		}
+		if v, err := wire.ParseBatch(p[wire.AcceptHeadroom:]); err == nil {
+			r.jump = numbering.Target(v)
 		}
 		if p[wire.AcceptHeadroom] == wire.BatchMembers {
 			r.change = bytes.Clone(p[wire.AcceptHeadroom:])

@@ -40,6 +40,15 @@ func (v *recorder) add(c *history.Call) {
 	v.h.Add(c)
 }
 
+// record adds a call to the history. A recovered cluster's clients use new keys, whose versions the judge counts from 0.
+func (o *oracle) record(c *history.Call) {
+	base := latest(o.model.bases, wire.Slot(c.Slot)).version
+	for i := range c.Ops {
+		c.Ops[i].Version -= base
+	}
+	o.recorder.add(c)
+}
+
 // call converts the operation to a history.Call whose return time is now.
 func (op *operation) call() history.Call {
 	return history.Call{Client: uint32(op.c.id), Invoke: op.since, Return: op.c.w.now, Session: uint64(op.session),
@@ -90,7 +99,7 @@ func (op *operation) recordReply(r *wire.Reply) {
 			}
 		}
 	}
-	op.c.o.recorder.add(&c)
+	op.c.o.record(&c)
 }
 
 // recordAnswer returns a function that adds a read to the history. The caller runs that function when the answer
@@ -112,7 +121,7 @@ func (op *operation) recordAnswer(a *wire.Answers) (arrived func()) {
 			c.Kind = history.Stale
 		}
 		c.Slot, c.Ops = slot, ops
-		op.c.o.recorder.add(&c)
+		op.c.o.record(&c)
 	}
 }
 
@@ -123,7 +132,7 @@ func (op *operation) recordUnknown() {
 	}
 	c := op.call()
 	c.Unknown, c.Ops = true, op.commands()
-	op.c.o.recorder.add(&c)
+	op.c.o.record(&c)
 }
 
 // linearizable checks that the history of every group is linearizable (S10).

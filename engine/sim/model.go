@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/paxbench/paxbench/engine/internal/numbering"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -31,8 +32,8 @@ type model struct {
 
 // applied is a slot that the model has applied.
 type applied struct {
-	value    []byte
-	restored bool // several nodes were restored from a backup of this slot
+	value    []byte // nil if the log has jumped over the slot
+	restored bool   // several nodes were restored from a backup of this slot
 }
 
 type modelSession struct {
@@ -90,6 +91,9 @@ func (m *model) apply(w *world, s wire.Slot, b wire.Batch) {
 	}
 	m.commands = append(m.commands, n)
 	m.versions = append(m.versions, m.version)
+	if target := numbering.Target(b); target != 0 {
+		m.jump(s, target)
+	}
 }
 
 // block executes a block of client commands, unless it was executed before or its session is unknown. It returns the
@@ -109,7 +113,7 @@ func (m *model) block(w *world, s wire.Slot, i int, blk wire.Block) uint64 {
 		}
 		return 0
 	}
-	if _, ok := blk.Time(); ok {
+	if _, ok := blk.Time(); ok || blk.Directive().Kind == wire.DirectiveJump {
 		return 0
 	}
 	if blk.Session() == 0 && blk.Count() > 0 { // a job's commands need no session

@@ -21,6 +21,7 @@ import (
 type modelKeys struct {
 	keys     map[string][]version
 	floors   []version           // the states of a key that has no record
+	bases    []version           // the versions from which writes count after each jump
 	receipts map[string][]byte   // the results of commands that have an idempotency key
 	lists    map[string][]string // those commands, by the key under which the store keeps their receipts
 	rowOf    map[string]int      // the value of created when each key, or list of receipts, last got a record
@@ -207,17 +208,21 @@ func (m *modelKeys) write(key string, s wire.Slot, v version) version {
 	if latest(m.keys[key], s).version == 0 {
 		m.create(key)
 	}
-	v.version, v.slot, v.from = m.at(key, s).version+1, s, s
+	v.version, v.slot, v.from = max(m.at(key, s).version, latest(m.bases, s).version)+1, s, s
 	m.keys[key] = append(m.keys[key], v)
 	return v
 }
 
 // at returns the state of a key after slot s.
 func (m *modelKeys) at(key string, s wire.Slot) version {
-	if v := latest(m.keys[key], s); v.version != 0 {
-		return v
+	v := latest(m.keys[key], s)
+	if v.version == 0 {
+		v = latest(m.floors, s)
 	}
-	return latest(m.floors, s)
+	if !v.present {
+		v.version = max(v.version, latest(m.bases, s).version)
+	}
+	return v
 }
 
 // rows returns the number of keys that have a record after slot s.

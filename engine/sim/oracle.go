@@ -30,11 +30,12 @@ type oracle struct {
 	begun    wire.Slot     // value of prefix when the current progress check began
 	owners   map[owned]int // for each ballot, the runID of the process that sent its Prepare
 	recorder recorder
-	configs  []wire.Membership // all configurations, in the order in which they were chosen
-	changes  map[uint64][]byte // membership-change values, by hash
-	ballots  int               // number of ballots prepared since the faults ended
-	tagged   map[uint64]uint64 // maps a value's tag to its hash
-	fast     int               // size of a fast quorum, or 0 outside fast mode
+	configs  []wire.Membership    // all configurations, in the order in which they were chosen
+	changes  map[uint64][]byte    // membership-change values, by hash
+	jumps    map[uint64]wire.Slot // the targets of the values that are jumps, by hash
+	ballots  int                  // number of ballots prepared since the faults ended
+	tagged   map[uint64]uint64    // maps a value's tag to its hash
+	fast     int                  // size of a fast quorum, or 0 outside fast mode
 
 	// acked is the highest slot that any client has seen in a reply or a read. Every later request must observe it.
 	acked  wire.Slot
@@ -51,8 +52,6 @@ type oracle struct {
 	indexAsked map[indexRequest]int // the event at which a request for a read index was first sent
 	indexGiven map[link]int         // the latest such event among the requests that a leader has answered
 
-	inherited wire.Slot // the last slot that a recovery as a new cluster has written
-
 	requests  []*request    // see openRequests
 	completed int           // index of the newest configuration whose change was reported as done
 	promoted  bool          // a read replica has become a voter
@@ -68,12 +67,13 @@ type owned struct {
 
 // slotTruth holds the oracle's knowledge of one slot.
 type slotTruth struct {
-	rounds []round
-	chosen bool
-	hash   uint64 // hash of the chosen value
-	ballot wire.Ballot
-	known  bool // whether digest is set, which happens when the first replica applies the slot
-	digest engine.Digest
+	rounds  []round
+	chosen  bool
+	hash    uint64 // hash of the chosen value
+	ballot  wire.Ballot
+	skipped bool // the log jumps over the slot
+	known   bool // whether digest is set, which happens when the first replica applies the slot
+	digest  engine.Digest
 }
 
 // round holds the votes cast for one value, at one ballot, in one slot. In Fast Paxos, several values may be proposed
@@ -93,6 +93,7 @@ func newOracle(w *world, g wire.GroupID) *oracle {
 	if w.k.Mode == paxos.ModeFast {
 		o.fast, o.tagged = w.k.Quorums.Of(w.k.Nodes).Fast, map[uint64]uint64{}
 	}
+	o.jumps = map[uint64]wire.Slot{}
 	o.model.init(w.k.Limits.Sessions)
 	return o
 }
@@ -180,6 +181,7 @@ func (o *oracle) vote(by wire.NodeID, s wire.Slot, b wire.Ballot, hash uint64) {
 		o.prefix++
 		o.grown = o.w.now
 		o.changeChosen(o.prefix)
+		o.skipJumped()
 	}
 }
 
@@ -244,6 +246,9 @@ func (o *oracle) remember(d *disk, r *witnessed) {
 	k := o.known(d)
 	if r.any {
 		o.tag(d.id, r.slot, r.tag, r.hash)
+	}
+	if r.jump != 0 {
+		o.jumps[r.hash] = r.jump
 	}
 	if r.change != nil {
 		o.changes[r.hash] = r.change
@@ -346,7 +351,7 @@ func (o *oracle) checkDurability() {
 		force--
 	}
 	for s := wire.Slot(1); s <= o.prefix; s++ {
-		if o.held(s, &o.configs[force]) || force > 0 && o.held(s, &o.configs[force-1]) {
+		if o.slots[s].skipped || o.held(s, &o.configs[force]) || force > 0 && o.held(s, &o.configs[force-1]) {
 			continue
 		}
 		m := &o.configs[force]
@@ -550,9 +555,6 @@ func (o *oracle) applied(p *proc, from wire.Slot, g engine.Digest) {
 
 // installing counts a snapshot that a node has received from a peer and renamed to its final name.
 func (o *oracle) installing(id wire.NodeID, s wire.Slot) {
-	if s < o.inherited {
-		o.w.counts["snapshots installed from before a recovery"]++
-	}
 	o.w.counts["snapshots installed"]++
 	if o.w.now-o.grown < int64(50*time.Millisecond) {
 		o.w.counts["snapshots installed during accepts"]++

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/numbering"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -125,6 +126,7 @@ func (w *world) planRecovery(d *disk, survivors []*proc, backup bool, members ma
 	}
 	sys := recovery.System{
 		Files:  func(dir string) (wal.FS, snapshot.FS) { return files(dir), snapFS{files(dir)} },
+		Jump:   w.jumpTarget,
 		Random: w.rng.Uint64, Tuning: wal.Config{SegmentBytes: w.k.SegmentBytes, Foreground: true, Salt: w.rng.Uint64},
 	}
 	if !backup {
@@ -164,11 +166,17 @@ func (s oldStore) Open(dir string) (string, error) {
 // and then those in the new log. If the recovery claimed to be complete, no chosen command may be missing (S6).
 func (o *oracle) inherit(old *oracle, complete bool) {
 	add := func(e applied) {
-		v, err := wire.ParseBatch(e.value)
-		must(err)
-		o.prefix++
-		*o.slot(o.prefix) = slotTruth{chosen: true, hash: hashBytes(e.value), ballot: 1}
-		if o.model.apply(o.w, o.prefix, v); e.restored {
+		if e.value != nil {
+			v, err := wire.ParseBatch(e.value)
+			must(err)
+			o.prefix++
+			hash := hashBytes(e.value)
+			*o.slot(o.prefix) = slotTruth{chosen: true, hash: hash, ballot: 1}
+			o.model.apply(o.w, o.prefix, v)
+			o.jumps[hash] = numbering.Target(v)
+			o.skipJumped()
+		}
+		if e.restored {
 			o.model.restored()
 		}
 	}
@@ -190,9 +198,10 @@ func (o *oracle) inherit(old *oracle, complete bool) {
 		return nil
 	})
 	must(err)
-	o.inherited = o.prefix
 	for s := snap + 1; complete && s <= old.prefix; s++ {
-		if was := old.slots[s].hash; old.changes[was] == nil && (s > o.prefix || o.slots[s].hash != was) {
+		was := old.slots[s].hash
+		dropped := old.changes[was] != nil || old.jumps[was] != 0 || old.slots[s].skipped
+		if !dropped && (s > o.prefix || o.slots[s].hash != was) {
 			o.w.fail("S6", 0, s, "the recovery reports that nothing is missing, but lost the slot: %s", old.ballotsOf(s))
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/numbering"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
@@ -19,6 +20,7 @@ import (
 
 // machine is a simulated node's state in memory.
 type machine interface {
+	numbering.Machine
 	engine.StateMachine
 	engine.Hasher
 	engine.Foreseer

@@ -25,10 +25,25 @@ func TestWorkloads(t *testing.T) {
 	}
 	for _, name := range []string{"blocks served through a follower", "calls served through a follower", "leader jobs",
 		"calls sent while others were in flight",
-		"frames held back", "clusters refounded", "clusters restored", "snapshots installed from before a recovery"} {
+		"frames held back", "clusters refounded", "clusters restored", "jumps chosen"} {
 		if s.Counts[name] == 0 && !raceEnabled {
 			t.Errorf("in %d schedules this never occurred: %s", s.Schedules, name)
 		}
+	}
+}
+
+// TestJumps recovers a cluster in every schedule, whatever its mode and its faults, so that the slots jump.
+func TestJumps(t *testing.T) {
+	b := Batch{First: 1, Seeds: 6, knobs: func(k *Knobs) { k.Disasters = 2 }}
+	if testlong.Enabled() && !raceEnabled {
+		b.Seeds = *seedsFlag
+	}
+	s := b.Run()
+	if s.Violation != nil {
+		t.Fatal(s.Violation)
+	}
+	if s.Counts["jumps chosen"] == 0 {
+		t.Errorf("no jump was chosen in %d schedules", s.Schedules)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/numbering"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
@@ -27,12 +28,13 @@ import (
 type System struct {
 	Files  func(dir string) (wal.FS, snapshot.FS) // the file systems that hold a directory; nil for the real ones
 	Random func() uint64
-	Now    func() time.Time // the numbers of the new cluster follow it; if it is nil, they continue from the data
-	Tuning wal.Config       // for the new log
+	Jump   func(last wire.Slot) wire.Slot // see numbering.Jump
+	Tuning wal.Config                     // for the new log
 }
 
 // OS is the real machine. The simulator has its own System.
-var OS = System{Random: rand.Uint64, Now: time.Now, Tuning: wal.Config{SegmentBytes: 4 << 20}}
+var OS = System{Random: rand.Uint64, Tuning: wal.Config{SegmentBytes: 4 << 20},
+	Jump: func(last wire.Slot) wire.Slot { return numbering.Jump(time.Now(), last) }}
 
 // at returns Settings that locate a data directory.
 func (sys *System) at(dir string) Settings {

@@ -11,12 +11,9 @@ import (
 
 // This file picks the slots and the ballots at which a refounded or restored cluster begins; see package numbering.
 
-// jumpTarget returns the slot after which the new cluster continues in group g, or 0 if its slots do not jump.
+// jumpTarget returns the slot after which the new cluster continues in group g.
 func (p *refounding) jumpTarget(g *api.RefoundedGroup) wire.Slot {
-	if p.sys.Now == nil {
-		return 0
-	}
-	return numbering.Jump(p.sys.Now(), max(g.Last, g.Chosen))
+	return p.sys.Jump(max(g.Last, g.Chosen))
 }
 
 // checkMargin returns an error if the epoch margin is too large for group g.
@@ -44,7 +41,7 @@ func (p *refounding) highestCounter(g wire.GroupID) (counter uint32) {
 func (p *refounding) firstPromise(g wire.GroupID, target wire.Slot) wire.Ballot {
 	counter := p.highestCounter(g) + uint32(1+p.countersPerElection()*p.c.EpochMargin)
 	counter = max(counter, numbering.Counter(target))
-	if target != 0 && p.config().Mode == paxos.ModeFast {
+	if p.config().Mode == paxos.ModeFast {
 		counter |= 1 // a lone vote for the jump binds the first leader only at a classic ballot
 	}
 	return wire.NewBallot(counter, p.Node)

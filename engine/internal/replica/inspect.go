@@ -19,6 +19,10 @@ func (l *Loop) Overlooked() bool {
 	if !l.batchDue() || l.Due() {
 		return false
 	}
+	awaitsTime := l.proposer.awaitsStamp && l.c.BatchTime != nil // a peer's clock ends that wait
+	if awaitsTime || l.awaitsJump() {
+		return false
+	}
 	return !l.proposer.holds() && !l.proposer.starved && !l.overloaded()
 }
 

@@ -37,7 +37,7 @@ type proposer struct {
 	// be chosen.
 	inflights inflightQueue
 
-	awaitsStamp bool // the stamper has held a batch back in the last iteration
+	awaitsStamp bool // the stamper, or a jump, has held a batch back in the last iteration
 	starved     bool // the node had no memory for proposals in the last iteration
 }
 

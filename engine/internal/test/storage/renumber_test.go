@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/numbering"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/kv"
@@ -85,7 +86,7 @@ func TestNumbersRiseAcrossRecoveries(t *testing.T) {
 			})
 			now := time.Now().AddDate(0, 0, -7*test.nodes*4)
 			sys := recovery.OS
-			sys.Now = func() time.Time { return now }
+			sys.Jump = func(last wire.Slot) wire.Slot { return numbering.Jump(now, last) }
 			restore := func(b rig.SavedBackup) {
 				c.StopAll()
 				for id := range c.Members {

@@ -84,7 +84,10 @@ func TestRequestBeforeTheOtherRestoredNodesStart(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	request.Go(func() { g.Propose(ctx, []byte("early")) }) // either outcome is valid
-	testcluster.Eventually(t, "the node starts a ballot", func() bool { return g.Metrics().Ballots > 0 })
+	testcluster.Eventually(t, "the node starts a ballot", func() bool {
+		started := g.Metrics().Instances
+		return started != nil && started.Ballots > 0
+	})
 	c.Start(2)
 	c.Start(3)
 	c.Commit("after")
