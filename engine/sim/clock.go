@@ -47,19 +47,19 @@ func (o *oracle) checkTime(p *proc, s wire.Slot, now int64) {
 }
 
 // aheadOfMajority reports whether no majority's clocks have reached a time. They never go back. It judges only clusters
-// whose voters are all processes, and that have had the highest level from the start.
+// that keep their voters, and have had the highest level and these clocks from the start.
 func (w *world) aheadOfMajority(now int64) bool {
-	if !w.k.Standing || w.k.Upgrade || w.k.Changes || len(w.procs) != w.k.Nodes {
+	if !w.k.Standing || w.k.Upgrade || w.k.Changes || w.generation > 0 {
 		return false
 	}
 	w.counts["times compared with a majority's clocks"]++
 	// A reading of a peer's clock advances at the reader's rate.
 	slack := int64(quorumclock.Tolerance) + int64(w.now-epoch)*2*clockRate/1e6
 	reached := 0
-	for _, p := range w.procs {
+	for _, p := range w.procs[:w.k.Nodes] {
 		if p.wallClock()+slack >= now {
 			reached++
 		}
 	}
-	return reached <= len(w.procs)/2
+	return reached <= w.k.Nodes/2
 }

@@ -25,6 +25,14 @@ func (o *oracle) skipJumped() {
 	}
 }
 
+// pastJump returns the first slot from s on at which a replica can have a state.
+func (o *oracle) pastJump(s wire.Slot) wire.Slot {
+	for s < o.prefix && o.slots[s+1].skipped {
+		s++
+	}
+	return s
+}
+
 // jump executes the jump in slot s.
 func (m *model) jump(s, target wire.Slot) {
 	for m.slot < target {

@@ -413,6 +413,7 @@ var Vital = append(faultNames(),
 	"hashes sent", "copies detected", "salted sessions", "inline iterations",
 	"links filled", "pieces of frames", "frames refused by a full link",
 	"leader jobs", "clusters refounded", "clusters restored", "snapshots installed from before a recovery",
+	"jumps chosen",
 )
 
 // VitalBeyond lists the events that must occur at least once in a large batch that sets Beyond. It is used instead of

@@ -215,7 +215,7 @@ func (o *oracle) checkLeaseOnSend(p *proc, to wire.NodeID, m *wire.Message) {
 	l, holds := p.publishedLease(int(o.g) - 1)
 	switch {
 	case !holds:
-	case m.Chosen > l.From:
+	case m.Chosen > o.pastJump(l.From):
 		o.w.fail("S12", p.id, m.Chosen, "%v reports the slot as chosen, but a lease read would still be served at slot %d",
 			m.Kind, l.From)
 	case m.Kind == wire.KindResign && m.Ballot >= l.Ballot, m.Kind == wire.KindHeartbeatAck:

@@ -52,6 +52,8 @@ type oracle struct {
 	indexAsked map[indexRequest]int // the event at which a request for a read index was first sent
 	indexGiven map[link]int         // the latest such event among the requests that a leader has answered
 
+	inherited wire.Slot // the last slot that a recovery as a new cluster has written
+
 	requests  []*request    // see openRequests
 	completed int           // index of the newest configuration whose change was reported as done
 	promoted  bool          // a read replica has become a voter
@@ -555,6 +557,9 @@ func (o *oracle) applied(p *proc, from wire.Slot, g engine.Digest) {
 
 // installing counts a snapshot that a node has received from a peer and renamed to its final name.
 func (o *oracle) installing(id wire.NodeID, s wire.Slot) {
+	if s < o.inherited {
+		o.w.counts["snapshots installed from before a recovery"]++
+	}
 	o.w.counts["snapshots installed"]++
 	if o.w.now-o.grown < int64(50*time.Millisecond) {
 		o.w.counts["snapshots installed during accepts"]++

@@ -45,6 +45,7 @@ func (w *world) disaster() {
 	k.grows = k.grows && !k.ReplicaFirst
 	k.pickOrder(w.o.Seed)
 
+	jumps := w.chance(2) // releases up to v0.9.0 wrote no jump
 	var disks []*disk
 	members, complete := map[wire.NodeID]string{}, false
 	for _, id := range k.IDs[:k.Nodes] {
@@ -52,7 +53,7 @@ func (w *world) disaster() {
 	}
 	for _, id := range k.IDs[:k.Nodes] {
 		d := newDisk(w, id)
-		plan, err := w.planRecovery(d, survivors, backup, members)
+		plan, err := w.planRecovery(d, survivors, backup, jumps, members)
 		if err != nil {
 			w.counts["recoveries refused"]++
 			if !backup && !slices.ContainsFunc(survivors, (*proc).doubtful) {
@@ -109,7 +110,7 @@ func (p *proc) doubtful() bool {
 
 // planRecovery plans to write a new directory to disk d. It reads the survivors' directories, or takes the first
 // survivor's snapshots for a backup.
-func (w *world) planRecovery(d *disk, survivors []*proc, backup bool, members map[wire.NodeID]string) (
+func (w *world) planRecovery(d *disk, survivors []*proc, backup, jumps bool, members map[wire.NodeID]string) (
 	*engine.Refounding, error) {
 	d.copied = true // the oracle of the old cluster must not see the writes
 	must(d.mem.MkdirAll(d.root))
@@ -126,8 +127,10 @@ func (w *world) planRecovery(d *disk, survivors []*proc, backup bool, members ma
 	}
 	sys := recovery.System{
 		Files:  func(dir string) (wal.FS, snapshot.FS) { return files(dir), snapFS{files(dir)} },
-		Jump:   w.jumpTarget,
 		Random: w.rng.Uint64, Tuning: wal.Config{SegmentBytes: w.k.SegmentBytes, Foreground: true, Salt: w.rng.Uint64},
+	}
+	if jumps {
+		sys.Jump = w.jumpTarget
 	}
 	if !backup {
 		for _, p := range survivors {
@@ -198,6 +201,7 @@ func (o *oracle) inherit(old *oracle, complete bool) {
 		return nil
 	})
 	must(err)
+	o.inherited = o.prefix
 	for s := snap + 1; complete && s <= old.prefix; s++ {
 		was := old.slots[s].hash
 		dropped := old.changes[was] != nil || old.jumps[was] != 0 || old.slots[s].skipped

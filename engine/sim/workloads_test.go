@@ -25,14 +25,15 @@ func TestWorkloads(t *testing.T) {
 	}
 	for _, name := range []string{"blocks served through a follower", "calls served through a follower", "leader jobs",
 		"calls sent while others were in flight",
-		"frames held back", "clusters refounded", "clusters restored", "jumps chosen"} {
+		"frames held back", "clusters refounded", "clusters restored", "jumps chosen",
+		"snapshots installed from before a recovery"} {
 		if s.Counts[name] == 0 && !raceEnabled {
 			t.Errorf("in %d schedules this never occurred: %s", s.Schedules, name)
 		}
 	}
 }
 
-// TestJumps recovers a cluster in every schedule, whatever its mode and its faults, so that the slots jump.
+// TestJumps recovers a cluster in every schedule, whatever its mode and its faults, and often with a jump of the slots.
 func TestJumps(t *testing.T) {
 	b := Batch{First: 1, Seeds: 6, knobs: func(k *Knobs) { k.Disasters = 2 }}
 	if testlong.Enabled() && !raceEnabled {

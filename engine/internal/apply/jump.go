@@ -1,7 +1,6 @@
 package apply
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/paxbench/paxbench/engine/internal/numbering"
@@ -25,7 +24,8 @@ func (a *Applier) startJump(c *paxos.Chosen) bool {
 	return true
 }
 
-// finishJump saves the state under the new slot. While another snapshot is open, it leaves that to RetrySnapshot.
+// finishJump saves the state under the new slot. While another snapshot is open, and after a failed write, it
+// leaves that to RetrySnapshot. The new slot is not published until then.
 func (a *Applier) finishJump() {
 	if !a.snapshots.Claim() {
 		return
@@ -40,31 +40,27 @@ func (a *Applier) finishJump() {
 	a.checksum = p.Checksum
 	a.Skips.load(snapshot.Meta{Slot: p.Slot})
 	a.Typed.stateReplaced()
-	if err := a.saveJump(); errors.Is(err, snapshotter.ErrStopping) {
-		a.dead = true
-	} else if err != nil {
-		a.stopOn(fmt.Errorf("engine: a recovered cluster must save its state before it serves, which failed; "+
-			"correct the cause and start the node again: %w", err))
-	} else {
+	saved, err := a.saveJump()
+	a.stopOn(err)
+	if saved {
 		a.publishRestored()
 	}
 }
 
-func (a *Applier) saveJump() error {
+// saveJump reports whether the state is durable. An error is fatal.
+func (a *Applier) saveJump() (saved bool, err error) {
 	if a.store != nil {
-		if err := a.store.commit(true); err != nil {
-			return err
-		}
-		if a.snapshots.CommittedSlot() < a.applied {
-			return a.snapshots.CommitFault()
+		if err := a.store.commit(true); err != nil || a.snapshots.CommittedSlot() < a.applied {
+			return false, err
 		}
 		a.snapshots.Jumped(a.applied)
-		return nil
+		return true, nil
 	}
 	view, err := a.view()
 	if err != nil {
-		return fmt.Errorf("StateMachine.Snapshot: %w", err)
+		return false, fmt.Errorf("engine: a restored or refounded cluster must take a snapshot before it serves; "+
+			"correct the cause and start the node again: %w", err)
 	}
 	a.c.Snapshotting.Inc()
-	return a.snapshots.WriteJump(a.position(), a.freeze(view))
+	return a.snapshots.WriteJump(a.position(), a.freeze(view)), nil
 }

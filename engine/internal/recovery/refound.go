@@ -28,7 +28,7 @@ import (
 type System struct {
 	Files  func(dir string) (wal.FS, snapshot.FS) // the file systems that hold a directory; nil for the real ones
 	Random func() uint64
-	Jump   func(last wire.Slot) wire.Slot // see numbering.Jump
+	Jump   func(last wire.Slot) wire.Slot // see numbering.Jump; if it is nil, the slots do not jump
 	Tuning wal.Config                     // for the new log
 }
 

@@ -11,8 +11,11 @@ import (
 
 // This file picks the slots and the ballots at which a refounded or restored cluster begins; see package numbering.
 
-// jumpTarget returns the slot after which the new cluster continues in group g.
+// jumpTarget returns the slot after which the new cluster continues in group g, or 0 if its slots do not jump.
 func (p *refounding) jumpTarget(g *api.RefoundedGroup) wire.Slot {
+	if p.sys.Jump == nil {
+		return 0
+	}
 	return p.sys.Jump(max(g.Last, g.Chosen))
 }
 

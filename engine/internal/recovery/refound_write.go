@@ -124,9 +124,9 @@ func (p *refounding) writeGroups(c *Settings, log *wal.Log, uuid uint64) error {
 func (p *refounding) writeFirstVote(log *wal.Log, g *api.RefoundedGroup) error {
 	target := p.jumpTarget(g)
 	ballot := p.firstPromise(g.Group, target)
-	recs := []wire.Record{
-		wire.PromiseRecord(p.Cluster, g.Group, p.Node, ballot, g.Snapshot, nil),
-		p.record(wire.KindAccept, g.Group, g.Snapshot+1, ballot, batchOf(numbering.Entry(target))),
+	recs := []wire.Record{wire.PromiseRecord(p.Cluster, g.Group, p.Node, ballot, g.Snapshot, nil)}
+	if target != 0 {
+		recs = append(recs, p.record(wire.KindAccept, g.Group, g.Snapshot+1, ballot, batchOf(numbering.Entry(target))))
 	}
 	_, err := log.Append(recs)
 	for _, r := range recs {
@@ -257,13 +257,17 @@ func (p *refounding) writeLog(log *wal.Log, g *api.RefoundedGroup, number uint64
 		return err
 	}
 	uuid := wire.Directive{Kind: wire.DirectiveUUID, Value: number, Arg: uint8(wire.FoundingAnew)}
-	if err := learn(g.Last+1, top, batchOf(uuid)); err != nil {
+	last := g.Last + 1
+	if err := learn(last, top, batchOf(uuid)); err != nil {
 		return err
 	}
-	if err := learn(g.Last+2, top, batchOf(numbering.Entry(target))); err != nil {
-		return err
+	if target != 0 {
+		last++
+		if err := learn(last, top, batchOf(numbering.Entry(target))); err != nil {
+			return err
+		}
 	}
-	recs = append(recs, wire.PromiseRecord(p.Cluster, g.Group, p.Node, top, g.Last+2, nil))
+	recs = append(recs, wire.PromiseRecord(p.Cluster, g.Group, p.Node, top, last, nil))
 	return flush()
 }
 

@@ -1,8 +1,6 @@
 package snapshotter
 
 import (
-	"cmp"
-	"errors"
 	"io"
 
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -25,24 +23,26 @@ func (k *Keeper) Claim() bool {
 // Unclaim ends a Claim.
 func (k *Keeper) Unclaim() { <-k.busy }
 
-// WriteJump writes body, the state at p, and returns when it is durable. It replaces all earlier snapshots.
-func (k *Keeper) WriteJump(p Position, body Body) error {
+// WriteJump writes body, the state at p, and reports whether it is durable. It replaces all earlier snapshots.
+func (k *Keeper) WriteJump(p Position, body Body) bool {
 	defer body.Release()
 	out := &writer{k: k}
 	_, size, err := snapshot.Write(k.c.FS, k.c.Dir, k.saving(p), func(w io.Writer) error {
 		out.Writer = w
 		return body.Encode(out)
 	})
-	if err != nil {
-		return err
-	}
 	if k.stopping() {
-		return ErrStopping // another process may own the directory by now
+		return false // another process may own the directory by now
 	}
+	if err != nil {
+		k.noteFault(p.Slot, err)
+		return false
+	}
+	k.clearFault("slot", uint64(p.Slot))
 	k.newest.Store(uint64(p.Slot))
 	k.Restored(p.Slot, size, out.written)
 	k.removeBefore(p.Slot)
-	return nil
+	return true
 }
 
 // Jumped is like WriteJump for a store, which has already committed the slot s.
@@ -52,14 +52,6 @@ func (k *Keeper) Jumped(s wire.Slot) {
 	if k.store.readers.Load() == 0 && !k.stopping() {
 		k.removeBefore(s)
 	}
-}
-
-// CommitFault returns why a commit of the store has not become durable.
-func (k *Keeper) CommitFault() error {
-	if k.stopping() {
-		return ErrStopping
-	}
-	return errors.New(cmp.Or(k.Fault(), "the store does not commit"))
 }
 
 func (k *Keeper) removeBefore(s wire.Slot) {
