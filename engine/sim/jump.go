@@ -7,7 +7,7 @@ import (
 )
 
 // This file follows the jump of a recovered cluster's slots; see package numbering. The slots in between count as chosen.
-// A new leader may still put its no-op there, which the model does not execute.
+// A node that has not learned of the jump may still propose there, but no replica executes such a value.
 
 // jumpTarget stands for the clock of a recovery. The jumps are short, because the oracle keeps every slot, and differ between
 // the members of a restored cluster.
@@ -23,6 +23,12 @@ func (o *oracle) skipJumped() {
 		o.prefix++
 		o.slot(o.prefix).skipped = true
 	}
+}
+
+// learnable reports whether a replica may learn the value with the given hash in slot s.
+func (o *oracle) learnable(s wire.Slot, hash uint64) bool {
+	t := o.slot(s)
+	return t.skipped || t.chosen && t.hash == hash
 }
 
 // pastJump returns the first slot from s on at which a replica can have a state.

@@ -220,7 +220,7 @@ func (o *oracle) durable(d *disk, r *witnessed) {
 			o.checkNoHole(d.id, r.slot, r.ballot)
 		}
 	case wire.KindLearn:
-		if t := o.slot(r.slot); !t.chosen || t.hash != r.hash {
+		if !o.learnable(r.slot, r.hash) {
 			o.w.fail("S7", d.id, r.slot, "records that it learned value %s, which is not chosen: %s", short(r.hash),
 				o.ballotsOf(r.slot))
 		}
@@ -455,7 +455,7 @@ func (o *oracle) sent(p *proc, to wire.NodeID, m *wire.Message) {
 			o.accepted(p.id, k, s, m.Ballot)
 		}
 	case wire.KindLearn:
-		if t := o.slot(m.Slot); !t.chosen || t.hash != hashBytes(m.Value.Bytes()) {
+		if !o.learnable(m.Slot, hashBytes(m.Value.Bytes())) {
 			o.w.fail("S7", p.id, m.Slot, "sends Learn for value %s, which is not chosen: %s",
 				short(hashBytes(m.Value.Bytes())), o.ballotsOf(m.Slot))
 		}
@@ -514,7 +514,7 @@ func (o *oracle) delivered(p *proc, s wire.Slot, b wire.Ballot, v wire.Batch) {
 	case s > o.prefix:
 		o.w.fail("S7", p.id, s, "learns slot %d, but the chosen prefix is %d; slot %d: %s", s, o.prefix, o.prefix+1,
 			o.ballotsOf(o.prefix+1))
-	case t.hash != hash:
+	case !o.learnable(s, hash):
 		o.w.fail("S1", p.id, s, "learns value %s at ballot %v, and %s is chosen at ballot %v: %s", short(hash), b,
 			short(t.hash), t.ballot, o.ballotsOf(s))
 	}

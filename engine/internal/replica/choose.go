@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"github.com/paxbench/paxbench/engine/internal/numbering"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
 )
@@ -36,6 +37,9 @@ func (l *Loop) applyChosen(chosen []paxos.Chosen) {
 	for _, c := range chosen {
 		if at, ok := l.timing.votedAt(c.Slot); ok {
 			l.c.Stages.Learn.Record(learned - at)
+		}
+		if numbering.Target(c.Value) != 0 { // a node that has lost its log learns of it only now
+			l.AwaitJump(c.Slot)
 		}
 		var own *request.Inflight
 		if l.leading() {
