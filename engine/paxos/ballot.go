@@ -25,15 +25,17 @@ func (bs *ballots) tick() { bs.jump = min(bs.jump+ballotRefill, wire.BallotJumpM
 // tooHigh reports whether b would raise the ballot counter by more than is currently allowed. The limit keeps a faulty
 // peer from exhausting the counter.
 func (bs *ballots) tooHigh(b wire.Ballot) bool {
-	known := max(bs.counter, bs.expected)
-	return b.Counter() > known && b.Counter()-known > bs.jump
+	return b.Counter() > bs.known() && b.Counter()-bs.known() > bs.jump
 }
+
+// known returns the counter from which a rise counts towards jump.
+func (bs *ballots) known() uint32 { return max(bs.counter, bs.expected) }
 
 // see raises the ballot counter to match b, a ballot received from a peer. The caller must have checked that tooHigh(b)
 // is false.
 func (bs *ballots) see(b wire.Ballot) {
 	if c := b.Counter(); c > bs.counter {
-		bs.jump -= c - min(c, max(bs.counter, bs.expected))
+		bs.jump -= c - min(c, bs.known())
 		bs.counter = c
 	}
 }
@@ -67,7 +69,7 @@ func (bs *ballots) above(counter uint32) wire.Ballot {
 
 // trustPeers lets the next message raise the counter to half of its range. It is for a replica that has no idea of
 // the cluster's ballots, which restores may have raised by any multiple of wire.BallotJumpMax.
-func (bs *ballots) trustPeers() { bs.jump = max(bs.jump, math.MaxInt32-min(bs.counter, math.MaxInt32)) }
+func (bs *ballots) trustPeers() { bs.jump = max(bs.jump, math.MaxInt32-min(bs.known(), math.MaxInt32)) }
 
 // classic returns the ballot at which the leader of b proposes its own values. That is b itself, except in ModeFast,
 // where it is the classic (non-fast) ballot paired with b.
