@@ -167,6 +167,10 @@ func peerVectors(t testing.TB) []vector {
 	PutBatchHeader(schema, BatchBlocks, CompressNone, 1, 0, len(schema)-BatchHeaderSize, len(schema)-BatchHeaderSize)
 	directives.Value = mustBatch(t, schema)
 	vs = append(vs, frameVector("learn-schema", "Learn of the schema of version 2, from level 4 on", directives.Encode(testCluster)))
+	jump := Directive{DirectiveJump, 1 << 41, feature.Renumbering}.Append(make([]byte, BatchHeaderSize), feature.Renumbering)
+	PutBatchHeader(jump, BatchBlocks, CompressNone, 1, 0, BlockHeaderSize, BlockHeaderSize)
+	directives.Value = mustBatch(t, jump)
+	vs = append(vs, frameVector("learn-jump", "Learn of a jump to slot 2^41, from level 7 on", directives.Encode(testCluster)))
 	change := goldenMembership()
 	change.Slot, change.From = 0, 0
 	f := NewMembersAccept(change)

@@ -86,6 +86,15 @@ func (c session) put(ctx context.Context) error {
 	return nil
 }
 
+// writesOf returns how often a key with the given version was written, if that was rarely. After a restore, versions count
+// from that of a slot.
+func writesOf(version uint64) uint64 {
+	if version < 1<<32 {
+		return version
+	}
+	return version % 32
+}
+
 // audit reads all keys of the group linearizably. It fails the sequence if a write in the ledger is missing or was
 // executed twice. It returns an error only if it cannot read.
 func (c session) audit(ctx context.Context, where string) error {
@@ -98,7 +107,7 @@ func (c session) audit(ctx context.Context, where string) error {
 		}
 		page, err := kv.DecodeScanPage(answer)
 		for r, ok := page.Next(); ok; r, ok = page.Next() {
-			versions[string(r.Key)] = r.Version
+			versions[string(r.Key)] = writesOf(r.Version)
 		}
 		if err = errors.Join(err, page.Err()); err != nil {
 			c.site.report(1, "the answer from %s is not a page of keys: %v", where, err)
