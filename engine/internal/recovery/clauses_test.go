@@ -496,7 +496,7 @@ func TestUUIDFromTheLog(t *testing.T) {
 // TestNewLogHasNoOldMembers checks that a recovery drops the old cluster's changes of the members. The new node would
 // otherwise count the votes of the old cluster's nodes, or wait for them.
 func TestNewLogHasNoOldMembers(t *testing.T) {
-	d, p := newTestDir(t, 1).bootstrap(), &refounding{dirs: []*source{sourceWith(t, changeOfMembers())}}
+	d, p := newTestDir(t, 1).bootstrap(), &refounding{sys: &System{}, dirs: []*source{sourceWith(t, changeOfMembers())}}
 	p.Cluster, p.Node = 7, 1
 	d.withLog(func(log *wal.Log) error {
 		err := p.writeLog(log, &api.RefoundedGroup{Group: 1, Last: 1}, wire.FoundingMin)

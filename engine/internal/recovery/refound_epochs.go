@@ -43,11 +43,7 @@ func (p *refounding) highestCounter(g wire.GroupID) (counter uint32) {
 // firstPromise returns a ballot above all ballots of the old cluster, so that epochs keep rising. The slots jump to target.
 func (p *refounding) firstPromise(g wire.GroupID, target wire.Slot) wire.Ballot {
 	counter := p.highestCounter(g) + uint32(1+p.countersPerElection()*p.c.EpochMargin)
-	counter = max(counter, numbering.Counter(target))
-	if p.config().Mode == paxos.ModeFast {
-		counter |= 1 // a lone vote for the jump binds the first leader only at a classic ballot
-	}
-	return wire.NewBallot(counter, p.Node)
+	return wire.NewBallot(max(counter, numbering.Counter(target)), p.Node)
 }
 
 func (p *refounding) countersPerElection() int {

@@ -120,14 +120,18 @@ func (p *refounding) writeGroups(c *Settings, log *wal.Log, uuid uint64) error {
 
 // writeFirstVote writes the log of a member of a larger cluster: a vote for a jump, in the slot after the snapshot. Each
 // member votes for its own clock's target, at a ballot of its own. No such vote is chosen, and every promise reports one,
-// so the first leader must propose the one with the highest ballot before any command.
+// so the first leader must propose one of them before any command.
+//
+// The votes must be below every ballot that any member will prepare, or one could displace the chosen value. Their counter
+// is therefore 1, which is also a classic ballot in mode fast.
 func (p *refounding) writeFirstVote(log *wal.Log, g *api.RefoundedGroup) error {
+	var recs []wire.Record
 	target := p.jumpTarget(g)
-	ballot := p.firstPromise(g.Group, target)
-	recs := []wire.Record{wire.PromiseRecord(p.Cluster, g.Group, p.Node, ballot, g.Snapshot, nil)}
 	if target != 0 {
-		recs = append(recs, p.record(wire.KindAccept, g.Group, g.Snapshot+1, ballot, batchOf(numbering.Entry(target))))
+		jump := batchOf(numbering.Entry(target))
+		recs = append(recs, p.record(wire.KindAccept, g.Group, g.Snapshot+1, wire.NewBallot(1, p.Node), jump))
 	}
+	recs = append(recs, wire.PromiseRecord(p.Cluster, g.Group, p.Node, p.firstPromise(g.Group, target), g.Snapshot, nil))
 	_, err := log.Append(recs)
 	for _, r := range recs {
 		r.Frame.Release()

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"os"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
@@ -69,7 +69,7 @@ func TestRestoreOnEveryNode(t *testing.T) {
 }
 
 // TestRequestBeforeTheOtherRestoredNodesStart sends a command to the first restored node while it is alone. In ModeBasic the
-// node accepts it, and starts a ballot for the restore's entry. If that counted as a vote, the node would take its late peers for members that have lost
+// node accepts it. If that or the vote that the restore has written counted as a vote, the node would take its late peers for members that have lost
 // their data, and refuse them for ever.
 func TestRequestBeforeTheOtherRestoredNodesStart(t *testing.T) {
 	basic := func(c *engine.Config) { c.Mode = paxos.ModeBasic }
@@ -79,14 +79,11 @@ func TestRequestBeforeTheOtherRestoredNodesStart(t *testing.T) {
 	c.Restore(b, 1, 2, 3)
 	c.Config = func(c *engine.Config) { basic(c); c.Unattended = true }
 	g := c.Start(1).Group(1)
-	var request sync.WaitGroup
-	defer request.Wait()
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	request.Go(func() { g.Propose(ctx, []byte("early")) }) // either outcome is valid
-	testcluster.Eventually(t, "the node starts a ballot", func() bool {
-		started := g.Metrics().Instances
-		return started != nil && started.Ballots > 0
+	testcluster.Eventually(t, "the command waits at the node", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		defer cancel()
+		_, err := g.Propose(ctx, []byte("early"))
+		return errors.Is(err, context.DeadlineExceeded)
 	})
 	c.Start(2)
 	c.Start(3)
