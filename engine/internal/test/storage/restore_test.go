@@ -79,12 +79,11 @@ func TestRequestBeforeTheOtherRestoredNodesStart(t *testing.T) {
 	c.Restore(b, 1, 2, 3)
 	c.Config = func(c *engine.Config) { basic(c); c.Unattended = true }
 	g := c.Start(1).Group(1)
-	testcluster.Eventually(t, "the command waits at the node", func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-		defer cancel()
-		_, err := g.Propose(ctx, []byte("early"))
-		return errors.Is(err, context.DeadlineExceeded)
-	})
+	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+	defer cancel()
+	if _, err := g.Propose(ctx, []byte("early")); err == nil {
+		t.Error("the node has executed a command alone")
+	}
 	c.Start(2)
 	c.Start(3)
 	c.Commit("after")
