@@ -61,8 +61,8 @@ func (c rawKV) await(what string, ok func(kv.Stats) bool) {
 	})
 }
 
-// A full store must refuse only growth, and deleting and compacting must make space again. The purged versions and a
-// time to live must survive a backup.
+// A full store must refuse only growth, and deleting and compacting must make space again. A time to live must
+// survive a backup, and a purged version must not return.
 func TestKVQuotaAndCompaction(t *testing.T) {
 	testlong.Only(t)
 	t.Parallel()
@@ -97,7 +97,12 @@ func TestKVQuotaAndCompaction(t *testing.T) {
 	c.start(1, "--kv-auto-compact")
 	raw = dialRaw(t, c.addrs[1])
 	raw.await("the quota is lifted, and the key expires", func(s kv.Stats) bool { return s.Quota == 0 && s.Live == 1 })
-	kvAt(c, 1, "put a 1", exitOK, "version 4")
+	var base uint64
+	raw.await("the versions have jumped", func(s kv.Stats) bool {
+		base = s.Base
+		return base > 4
+	})
+	kvAt(c, 1, "put a 1", exitOK, fmt.Sprint("version ", base+1))
 	for i := 0; i < 1024; i += 32 {
 		var cmds [][]byte
 		for j := range 32 {

@@ -31,9 +31,3 @@ type Host interface {
 	// Now reads a monotonic clock.
 	Now() time.Duration
 }
-
-// Timed is a store that tells its clients the time, for their idempotency keys.
-type Timed interface {
-	// UseQuorumTime passes the method Now of the node's quorumclock.Clock.
-	UseQuorumTime(now func() (unixNano int64, ok bool))
-}
