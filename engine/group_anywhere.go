@@ -25,8 +25,8 @@ import (
 //
 // ErrUnknown means that the command may have been executed: ctx ended, the node stopped or its session was evicted
 // while it was in flight. Every other error means that it was not: ctx.Err(), ErrTooLarge, ErrBusy, ErrClosed,
-// ErrRemoved, or a *NotLeaderError if the leader runs an older build that accepts no forwarded commands. MayBeDone
-// tells the two cases apart.
+// ErrRemoved, ErrDiverged, or a *NotLeaderError if the leader runs an older build that accepts no forwarded commands.
+// MayBeDone tells the two cases apart.
 //
 // With the context of a WhileLeading job, Do never forwards or resends the command; see WhileLeading.
 func (g *Group) Do(ctx context.Context, cmd []byte) ([]byte, error) {

@@ -80,7 +80,7 @@ func (g *Group) reach(at wire.Slot, wait func() bool) error {
 
 // backupOf is like copyOf, but does without a file if the disk has no room for one.
 func (g *Group) backupOf(at wire.Slot, wait func() bool) (snapshotter.Source, error) {
-	if err := g.undisputed(wait); err != nil {
+	if err := g.checkDivergence(wait); err != nil {
 		return nil, err
 	}
 	if _, ok := g.applier.Machine().(upkeep.Repeatable); !ok || !g.applier.OnDisk() {
@@ -104,10 +104,10 @@ func (g *Group) backupOf(at wire.Slot, wait func() bool) (snapshotter.Source, er
 	return s, nil
 }
 
-// undisputed returns an error if a peer has another state, and no majority confirms this replica's.
-func (g *Group) undisputed(wait func() bool) error {
+// checkDivergence returns an error if a peer has another state, and no majority confirms this replica's.
+func (g *Group) checkDivergence(wait func() bool) error {
 	for {
-		if d := g.applier.Hashes.Dispute(); !d.Waits() {
+		if d := g.applier.Hashes.Divergence(); !d.Waits() {
 			return d.Err()
 		}
 		if !wait() {

@@ -67,8 +67,8 @@ func (g *Group) Go(cmd []byte, done CommandDone) error { return g.loop.Go(cmd, 0
 // called on the leader. The command is executed at most once. For exactly-once execution across retries, use Do.
 //
 // These errors mean that the command was not executed: ErrTooLarge, ErrBusy, ErrDiskFull, ErrTooManyFiles, ErrClosed,
-// *NotLeaderError, and ctx.Err() by itself if the context had ended before the call. ErrUnknown means that it may have
-// been executed, and wraps ctx.Err() if the context ended the wait.
+// ErrDiverged, *NotLeaderError, and ctx.Err() by itself if the context had ended before the call. ErrUnknown means that it
+// may have been executed, and wraps ctx.Err() if the context ended the wait.
 func (g *Group) Propose(ctx context.Context, cmd []byte) ([]byte, error) {
 	if t := g.tenureOf(ctx); t != nil {
 		return t.propose(ctx, cmd)

@@ -46,8 +46,8 @@ func (g *Group) route(q *request.Query, mode wire.QueryMode) {
 // call. It must be called on the leader, which confirms its leadership with a quorum (read index) and then calls
 // StateMachine.Query. Nothing is written to the log. If ctx ends before the query has begun, it is not run.
 //
-// It returns ErrTooLarge, ErrBusy, ErrClosed, *NotLeaderError, ErrQueryPanic, ctx.Err(), or an error that wraps the
-// state machine's error.
+// It returns ErrTooLarge, ErrBusy, ErrClosed, *NotLeaderError, ErrQueryPanic, ErrDiverged, ctx.Err(), or an error that
+// wraps the state machine's error.
 func (g *Group) Query(ctx context.Context, req []byte) ([]byte, error) {
 	return g.query(ctx, req, wire.QueryLinearizable)
 }
@@ -75,7 +75,7 @@ func (g *Group) QueryStale(ctx context.Context, req []byte) ([]byte, error) {
 // transaction, after Barrier returns, because Barrier waits for Apply. Restore must read its entire input first, and
 // replace the state only if that succeeds.
 //
-// Barrier returns ErrClosed, *NotLeaderError or ctx.Err(). It returns ErrBusy if a queue is full, or if the node cannot
+// Barrier returns ErrClosed, ErrDiverged, *NotLeaderError or ctx.Err(). It returns ErrBusy if a queue is full, or if the node cannot
 // commit now, for example on a full disk.
 func (g *Group) Barrier(ctx context.Context) error {
 	_, err := g.await(ctx, g.GoBarrier)

@@ -144,10 +144,11 @@ func (a admissionGroup) Sample(urgent bool, fn func([]health.Sample)) {
 	a.g.applier.Hashes.ReadSamples(urgent, fn)
 }
 
-func (a admissionGroup) SetDispute(d *apply.Dispute) { a.g.applier.Hashes.SetDispute(d) }
+func (a admissionGroup) Divergence() *apply.Divergence     { return a.g.applier.Hashes.Divergence() }
+func (a admissionGroup) SetDivergence(d *apply.Divergence) { a.g.applier.Hashes.SetDivergence(d) }
 
-func (a admissionGroup) ExpectHash(want health.Sample, file string) {
-	a.g.applier.Replay.Expect(want, file)
+func (a admissionGroup) ExpectHash(want health.Sample, inLog bool, file string) {
+	a.g.applier.Replay.Expect(want, inLog, file)
 }
 
 // onSuccess is the CommandDone of a barrier, and ignores failures. A barrier that ends with ErrDiverged has passed, and only

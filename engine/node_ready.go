@@ -49,7 +49,7 @@ func (n *Node) Ready() error {
 		if g.applier.Replay.Running() {
 			return fmt.Errorf("group %d: this node has yet to reach the state that it had before its restart", g.id)
 		}
-		switch d := g.applier.Hashes.Dispute(); {
+		switch d := g.applier.Hashes.Divergence(); {
 		case d.Waits():
 			return fmt.Errorf("group %d: a peer has another state, and this node waits for a majority to confirm its own", g.id)
 		case d.Refuses():

@@ -50,7 +50,7 @@ func (n *Node) recover() ([]*paxos.Replica, error) {
 		err = n.checkOwnCluster(cores[0].Memberships())
 	}
 	if err == nil {
-		err = n.admission.LoadVerdicts()
+		err = n.admission.LoadVerdicts(chosenSlots(cores))
 	}
 	if err == nil {
 		if digest := n.schemaDigest(); digest != "" {

@@ -1,12 +1,10 @@
 package client
 
 import (
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/pacing"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -225,7 +223,8 @@ func (c *Client) blockReply(l *link, b *block, r *wire.Reply, now int64) {
 	}
 	b.awaited, b.refused = false, true // this attempt was not executed
 	l.answered = max(l.answered, b.lastSent)
-	if err := (&api.Result{Reply: *r}).Err(); errors.Is(err, ErrDiverged) { // only an operator ends that, so a retry is futile
+	if r.Status == wire.StatusBusy && r.Index == wire.RefusedDiverged { // only an operator ends that, so a retry is futile
+		err := fmt.Errorf("%w: %s", ErrDiverged, r.Results)
 		c.complete(l, b, r, b.outcome(err, err, fmt.Errorf("%w: %v", ErrUnknown, err)), now)
 		return
 	}

@@ -188,6 +188,12 @@ func (m *machine) UseMemory(budget *upkeep.StoreMemory) {
 	}
 }
 
+// WrapsHasher implements upkeep.Wrapper.
+func (m *machine) WrapsHasher() bool {
+	_, ok := m.sm.(engine.Hasher)
+	return ok
+}
+
 func (m *machine) StateHash() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"os"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/internal/test/testcluster"
@@ -130,4 +131,18 @@ func TestStatusRepairsThreeStates(t *testing.T) {
 	fixed.version = 1
 	check(t, c.deploy(fixed, nodeIDs...))
 	c.awaitVersion(1)
+}
+
+// A build that has retired a version differs from the recorded schema for good. Its state must be confirmed all the same.
+func TestEditAfterRetirementIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newClusterOf(t, 1, false, bank(1, 0, nil, addToSum))
+		c.add(1, 1)
+		check(t, c.restartAll(bank(1, 1, nil, addToSum)))
+		c.add(4, 5)
+		time.Sleep(8 * time.Second) // the state is confirmed
+		c.crashAll()
+		edited := bank(1, 1, nil, func(s *account, env Env, n int) int { return addToSum(s, env, 2*n) })
+		expectError(t, c.restartAll(edited), "computes another state")
+	})
 }

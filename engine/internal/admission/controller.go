@@ -85,10 +85,13 @@ type Group interface {
 	// Sample calls fn with the replica's recent hashes, unless the state machine hangs. urgent says that a node waits for
 	// the comparison.
 	Sample(urgent bool, fn func([]health.Sample))
-	// SetDispute is documented at apply.Hashes.
-	SetDispute(*apply.Dispute)
-	// ExpectHash is apply.Replay.Expect.
-	ExpectHash(want health.Sample, file string)
+	// Saving records in the log that the slots up to s are chosen.
+	Saving(s wire.Slot)
+
+	// These methods are documented at apply.Hashes, and ExpectHash at apply.Replay.Expect.
+	Divergence() *apply.Divergence
+	SetDivergence(*apply.Divergence)
+	ExpectHash(want health.Sample, inLog bool, file string)
 }
 
 // Config holds a node's settings, after its log has been opened. Package engine documents most of them.
@@ -135,7 +138,8 @@ type Controller struct {
 	votes         votes
 	confirmations confirmations
 	schedule      schedule
-	verdicts      verdicts
+	file          verdictFile
+	divergences   atomic.Int32 // the number of groups in which no majority has decided one
 	lastDial      atomic.Pointer[dial]
 	warnedGrown   atomic.Bool
 

@@ -68,7 +68,8 @@ type fakeGroup struct {
 	applied         wire.Slot
 	hash            uint64
 	proposed        int
-	dispute         *apply.Dispute
+	divergence      *apply.Divergence
+	chosen          wire.Slot
 	expected        health.Sample
 }
 
@@ -84,8 +85,11 @@ func (g *fakeGroup) ReadBarrier(fn func())     { g.Barrier(fn) }
 func (g *fakeGroup) LacksSchema() bool         { return false }
 func (g *fakeGroup) Build() Build              { return nil }
 
-func (g *fakeGroup) SetDispute(d *apply.Dispute)             { g.dispute = d }
-func (g *fakeGroup) ExpectHash(want health.Sample, _ string) { g.expected = want }
+func (g *fakeGroup) Saving(s wire.Slot)                { g.chosen = s }
+func (g *fakeGroup) Divergence() *apply.Divergence     { return g.divergence }
+func (g *fakeGroup) SetDivergence(d *apply.Divergence) { g.divergence = d }
+
+func (g *fakeGroup) ExpectHash(want health.Sample, _ bool, _ string) { g.expected = want }
 
 func (g *fakeGroup) NextStamp() apply.Stamp {
 	return apply.Stamp{Levels: g.node.LevelsAbove(identity.Levels{Level: identity.Level, Version: g.version})}

@@ -121,7 +121,7 @@ func (a *Controller) compareHashes(g *group, from wire.NodeID, samples []health.
 	members := g.Members()
 	voters := a.votersWithState(g)
 	maps.DeleteFunc(h.differs, func(id wire.NodeID, _ bool) bool { return !members.Hears(id) })
-	var disputed wire.Slot
+	var differs wire.Slot
 	for _, id := range members.Senders {
 		switch slot, differ := health.Differ(own, h.samples[id]); {
 		case differ && !h.differs[id]:
@@ -129,7 +129,7 @@ func (a *Controller) compareHashes(g *group, from wire.NodeID, samples []health.
 			a.c.Log.Error("the state or the results of a peer differ from this node's: run 'paxbench status'",
 				"group", uint32(g.id), "peer", uint32(id), "slot", uint64(slot))
 			if slices.Contains(voters, id) {
-				disputed = max(disputed, slot)
+				differs = max(differs, slot)
 			}
 		case !differ && slot != 0:
 			delete(h.differs, id)
@@ -138,10 +138,10 @@ func (a *Controller) compareHashes(g *group, from wire.NodeID, samples []health.
 			}
 		}
 	}
-	if len(h.differs) > 0 && a.edited(g) && a.upgrading() && !a.build.pending.Load() {
+	if len(h.differs) > 0 && a.upgradesEditedBuild(g) {
 		g.Build().DistrustBuild(errBuildDiffers) // at once, because an outvoted peer may soon return with this build
 	}
-	outvoted := a.judge(g, voters, disputed)
+	outvoted := a.judge(g, voters, differs)
 	h.mu.Unlock()
 	if outvoted != nil {
 		a.stopOutvoted(g, *outvoted)

@@ -178,6 +178,12 @@ func (a *Controller) peersWithState(g *group) (peers []wire.NodeID) {
 	return peers
 }
 
+// upgradesEditedBuild reports whether the node has accepted an edited build, which has yet to raise the level or the version.
+func (a *Controller) upgradesEditedBuild(g *group) bool {
+	accepted := a.build.digest != "" && !a.build.pending.Load()
+	return accepted && g.Build().Edited() && a.upgrading()
+}
+
 // watchBuild holds the upgrade back, until the node restarts, once a group has an objection to the build.
 func (a *Controller) watchBuild() {
 	if !a.upgrading() {

@@ -79,9 +79,9 @@ func (a *Controller) Step(peers Peers) time.Duration {
 		s.hashRounds++
 		a.exchangeHashes(s.hashRounds)
 	}
-	disputes := int64(never)
-	if a.pressDisputes() {
-		disputes = now + int64(disputeInterval)
+	divergences := int64(never)
+	if a.stepDivergences() {
+		divergences = now + int64(divergenceInterval)
 	}
 	a.saveVerdictsIfDue(now)
 	if a.registry == nil {
@@ -89,7 +89,7 @@ func (a *Controller) Step(peers Peers) time.Duration {
 	} else if now >= s.poll { // last, because it may wait for the network
 		s.poll = now + int64(a.pollRound(peers))
 	}
-	return time.Duration(max(min(s.poll, s.levels, s.hashes, disputes)-a.host.Now(), 1))
+	return time.Duration(max(min(s.poll, s.levels, s.hashes, divergences)-a.host.Now(), 1))
 }
 
 // pollRound polls the peers, and returns the time until the next round. It slows down while there is nothing to ask, to

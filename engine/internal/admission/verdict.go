@@ -15,21 +15,21 @@ import (
 
 // Once a voter's state differs from a replica's, the replica answers nothing until a majority of the voters has one hash at
 // one slot. If that is the replica's hash, it goes on. Otherwise it is outvoted, and stops its node. Consensus continues
-// during a dispute, because the repair needs a leader and a recovery quorum.
+// meanwhile, because the repair needs a leader and a recovery quorum.
 
 // verdict is a group's state for that rule.
 type verdict struct {
-	stored             // survives a restart
-	agreed   wire.Slot // the last slot at which a majority had this replica's hash
-	outvoted bool
+	agreed    wire.Slot     // the last slot at which a majority had this replica's hash in this run
+	confirmed health.Sample // the last such hash that a replay must reach
+	outvoted  bool
 
-	// These describe the present dispute.
-	began, askAt int64 // by Host.Now
-	refuses      bool  // requests fail, instead of waiting
+	// These describe a divergence that no majority has decided yet.
+	diverged     wire.Slot // the slot from which a majority must confirm the replica, or 0 if there is no divergence
+	began, askAt int64     // by Host.Now
 }
 
-// disputeInterval is the time between two steps during a dispute.
-const disputeInterval = 50 * time.Millisecond
+// divergenceInterval is the time between two steps during a divergence.
+const divergenceInterval = 50 * time.Millisecond
 
 // majority is a majority of a group's voters that had one hash at one slot.
 type majority struct {
@@ -65,9 +65,9 @@ func (h *hashes) lastMajority(node wire.NodeID, voters []wire.NodeID) (own healt
 	return own, m, false
 }
 
-// judge updates the verdict from the samples. disputed is the slot at which a voter has begun to differ, or 0. It returns the
+// judge updates the verdict from the samples. differs is the slot at which a voter has begun to differ, or 0. It returns the
 // majority that has just outvoted this replica, or nil. The caller holds the lock of g.hashes.
-func (a *Controller) judge(g *group, voters []wire.NodeID, disputed wire.Slot) *majority {
+func (a *Controller) judge(g *group, voters []wire.NodeID, differs wire.Slot) *majority {
 	v := &g.hashes.verdict
 	if v.outvoted {
 		return nil
@@ -76,14 +76,14 @@ func (a *Controller) judge(g *group, voters []wire.NodeID, disputed wire.Slot) *
 	decided = decided && own.Slot >= v.agreed
 	if decided && own.Hash != m.Hash {
 		v.outvoted = true
-		a.dispute(g, own.Slot)
+		a.beginDivergence(g, own.Slot)
 		return &m
 	}
 	if decided {
 		a.agree(g, own)
 	}
-	if disputed > v.agreed {
-		a.dispute(g, disputed)
+	if differs > v.agreed {
+		a.beginDivergence(g, differs)
 	}
 	return nil
 }
@@ -92,79 +92,86 @@ func (a *Controller) judge(g *group, voters []wire.NodeID, disputed wire.Slot) *
 func (a *Controller) agree(g *group, own health.Sample) {
 	v := &g.hashes.verdict
 	v.agreed = own.Slot
-	// An edited build may be wrong on a majority, and the previous build must then be able to replay the log.
-	if own.Slot > v.Confirmed.Slot && !a.edited(g) {
-		v.Confirmed = own
-		a.verdicts.unsaved.Store(true)
+	if own.Slot > v.confirmed.Slot && !a.mayRefuseBuild(g) {
+		v.confirmed = own
+		g.Saving(own.Slot) // so that a replay gets there without its peers
+		a.file.outdated.Store(true)
 	}
-	if v.Disputed == 0 || own.Slot < v.Disputed {
+	if v.diverged == 0 || own.Slot < v.diverged {
 		return
 	}
-	if v.refuses {
+	if g.Divergence().Refuses() {
 		a.c.Log.Info("a majority has this node's state, so it serves requests again", "group", uint32(g.id))
 	}
-	v.Disputed = 0
-	v.refuses = false
-	a.verdicts.disputes.Add(-1)
-	a.verdicts.unsaved.Store(true)
-	g.SetDispute(nil)
+	v.diverged = 0
+	a.divergences.Add(-1)
+	a.file.outdated.Store(true)
+	g.SetDivergence(nil)
 }
 
-// dispute makes the replica wait for a majority that has its hash at the given slot, or at a later one.
-func (a *Controller) dispute(g *group, slot wire.Slot) {
+// beginDivergence makes the replica wait for a majority that has its hash at the given slot, or at a later one.
+func (a *Controller) beginDivergence(g *group, slot wire.Slot) {
 	v := &g.hashes.verdict
-	if v.Disputed == 0 {
+	if v.diverged == 0 {
 		v.began = a.host.Now()
 		v.askAt = v.began
-		a.verdicts.disputes.Add(1)
-		g.SetDispute(&apply.Dispute{Since: slot})
-		await.Offer(a.schedule.wake, struct{}{})
+		a.divergences.Add(1)
+		g.SetDivergence(&apply.Divergence{Since: slot})
 	}
-	v.Disputed = max(v.Disputed, slot)
-	a.verdicts.unsaved.Store(true)
+	v.diverged = max(v.diverged, slot)
+	a.file.outdated.Store(true)
+	a.file.urgent.Store(true)
+	await.Offer(a.schedule.wake, struct{}{})
 }
 
-func (a *Controller) edited(g *group) bool { return a.build.digest != "" && g.Build().Edited() }
+// mayRefuseBuild reports whether the group runs an edited typed build that is still being checked, or whose version is pending.
+// Such a build may be wrong on a majority, so the previous one must be able to start and to replay the log.
+func (a *Controller) mayRefuseBuild(g *group) bool {
+	if a.build.digest == "" || !g.Build().Edited() {
+		return false
+	}
+	return a.build.pending.Load() || g.Version() < a.c.Descriptor.Version
+}
 
-// stopOutvoted stops the node. An edited build is only refused, so that the previous one starts without an operator's consent.
+// stopOutvoted stops the node.
 func (a *Controller) stopOutvoted(g *group, m majority) {
 	a.saveVerdicts()
 	why := fmt.Sprintf("in group %d, nodes %s had another state or other results than this node at slot %d", g.id,
 		units.List(m.nodes, ", ", func(id wire.NodeID) string { return fmt.Sprint(uint32(id)) }), m.Slot)
-	if a.edited(g) {
+	if a.mayRefuseBuild(g) {
 		g.Build().RefuseBuild(fmt.Errorf("%w (%w: %s)", errBuildDiffers, api.ErrDiverged, why))
 		return
 	}
 	a.host.Outvoted(g.id, why)
 }
 
-// pressDisputes asks for the hashes that could end each dispute, and reports whether there is any.
-func (a *Controller) pressDisputes() bool {
-	if a.verdicts.disputes.Load() == 0 {
+// stepDivergences asks for the hashes that could decide each divergence, and reports whether there is any.
+func (a *Controller) stepDivergences() bool {
+	if a.divergences.Load() == 0 {
 		return false
 	}
 	for _, g := range a.groups {
-		if a.pressDispute(g) && a.peersReadHashes() {
+		if a.stepDivergence(g) && a.peersReadHashes() {
 			a.requestHashes(g)
 		}
 	}
 	return true
 }
 
-// pressDispute makes requests fail once a dispute has lasted for compareWait. It reports whether a request for hashes is due.
-func (a *Controller) pressDispute(g *group) (ask bool) {
+// stepDivergence makes requests fail once a divergence has lasted for compareWait. It reports whether a request for hashes
+// is due.
+func (a *Controller) stepDivergence(g *group) (ask bool) {
 	g.hashes.mu.Lock()
 	defer g.hashes.mu.Unlock()
 	v := &g.hashes.verdict
-	if v.Disputed == 0 {
+	if v.diverged == 0 {
 		return false
 	}
 	now := a.host.Now()
-	if !v.refuses && now-v.began >= int64(compareWait) {
-		v.refuses = true
-		d := &apply.Dispute{Since: v.Disputed, Why: fmt.Sprintf(noMajority, g.id, v.Disputed)}
+	if g.Divergence().Waits() && now-v.began >= int64(compareWait) {
+		d := &apply.Divergence{Since: v.diverged, Why: fmt.Sprintf(noMajority, g.id, v.diverged)}
 		a.c.Log.Error(d.Err().Error(), "group", uint32(g.id))
-		g.SetDispute(d)
+		g.SetDivergence(d)
 	}
 	if now < v.askAt {
 		return false
@@ -176,7 +183,8 @@ func (a *Controller) pressDispute(g *group) (ask bool) {
 
 const noMajority = "group %d refuses reads, writes and backups, because no majority of its voters has had the same state since " +
 	"slot %d. Start the voters that are down. If that does not help: (1) run the same deterministic build on all nodes, and " +
-	"decide which node's state is right; (2) make that node the leader with 'paxbench transfer'; (3) stop one node that " +
-	"differs from it, move its data directory aside, and start it with --start auto (Config.Unattended); (4) once that node " +
-	"votes again, repeat this for the next. Outside mode multi, or without snapshots, stop all nodes instead, and run " +
-	"'paxbench refound --from DIR' with the right node's directory. 'paxbench status' shows which nodes differ"
+	"decide which node's state is right; (2) make that node the leader with 'paxbench transfer', and prefer no other " +
+	"(--prefer); (3) stop one node that differs from it or cannot catch up, move its data directory aside, and start it with " +
+	"--start auto (Config.Unattended); (4) once that node votes again, repeat this for the next. Outside mode multi, or " +
+	"without snapshots, stop all nodes instead, and run 'paxbench refound --from DIR' with the right node's directory. " +
+	"'paxbench status' shows which nodes differ"

@@ -1,12 +1,7 @@
 package admission
 
 import (
-	"bytes"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"hash/crc32"
-	"io/fs"
 	"path/filepath"
 	"sync"
 
@@ -14,124 +9,98 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/transient"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// recovery.ConfirmedFile holds what the comparisons have shown. It has two lines:
-//
-//	confirmed 1 CRC-32C of the second line, in hexadecimal
-//	a JSON array of storedGroup
+// savesPerRound limits how often the file is synced in one round of hashes, because the groups are confirmed one by one.
+const savesPerRound = 2
 
-const (
-	confirmedHeader   = "confirmed 1 %08x"
-	confirmedBytesMax = 1 << 20
-
-	savesPerRound = 2 // of hashes; it limits the syncs, because the groups are confirmed one by one
-)
-
-// stored is the part of a verdict that survives a restart.
-type stored struct {
-	Confirmed health.Sample // the last hash that a majority had too; a replay must reach it
-	Disputed  wire.Slot     // the slot from which a majority must confirm the replica, or 0 if there is no dispute
-}
-
-type storedGroup struct {
-	Group    wire.GroupID `json:"group"`
-	Slot     wire.Slot    `json:"slot"`
-	Hash     uint64       `json:"hash"`
-	Results  bool         `json:"results,omitempty"`
-	Log      uint32       `json:"log"`
-	Disputed wire.Slot    `json:"disputed,omitempty"`
-}
-
-// verdicts is the node's state for the verdicts of its groups.
-type verdicts struct {
-	disputes atomic.Int32 // the number of groups with a dispute
-	unsaved  atomic.Bool
-	saveAt   int64 // by Host.Now; only Step uses it
+// verdictFile is the node's state for recovery.ConfirmedFile.
+type verdictFile struct {
+	outdated atomic.Bool
+	urgent   atomic.Bool // a divergence has begun since the last attempt to write it
+	saveAt   int64       // by Host.Now; only Step uses it
 
 	mu     sync.Mutex // is held while the file is written
+	failed bool       // the last write has failed
 	closed bool       // the directory may belong to another process
 }
 
-func (a *Controller) confirmedPath() string { return filepath.Join(a.c.Dir, recovery.ConfirmedFile) }
-
-// LoadVerdicts resumes the disputes of the last run, and tells each group which hash its replay must reach. Call it once all
-// groups are added.
-func (a *Controller) LoadVerdicts() error {
-	if a.c.Bootstrap { // a file would be from an earlier log
-		return nil
-	}
-	text, err := vfs.ReadSmall(a.c.FS, a.confirmedPath(), confirmedBytesMax)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
+// LoadVerdicts resumes the divergences of the last run, and tells each group which hash its replay must reach. chosen holds
+// the slots up to which the groups' logs are known to be chosen.
+func (a *Controller) LoadVerdicts(chosen []wire.Slot) error {
+	all, err := recovery.ReadConfirmed(a.c.FS, a.c.Dir)
 	if transient.Inaccessible(err) {
 		return fmt.Errorf("engine: %w", err)
+	} else if err != nil {
+		a.c.Log.Warn("only the peers can check this start's replay", "err", err)
 	}
-	header, line, _ := bytes.Cut(bytes.TrimSpace(text), []byte("\n"))
-	var all []storedGroup
-	if !bytes.Equal(header, headerOf(line)) || json.Unmarshal(line, &all) != nil {
-		a.c.Log.Warn("a file is damaged, so only the peers can check this start's replay", "file", a.confirmedPath())
+	if a.c.Bootstrap { // a file is from an earlier log
+		a.file.outdated.Store(len(all) > 0)
 		return nil
 	}
-	for _, s := range all {
-		if s.Group == 0 || int64(s.Group) > int64(len(a.groups)) {
+	for _, c := range all {
+		if c.Group == 0 || int64(c.Group) > int64(len(a.groups)) {
 			continue
 		}
-		g := a.groups[s.Group-1]
-		g.hashes.verdict.Confirmed = health.Sample{Slot: s.Slot, Hash: s.Hash, Results: s.Results, Log: s.Log}
-		g.ExpectHash(g.hashes.verdict.Confirmed, a.confirmedPath())
-		if s.Disputed != 0 {
-			a.dispute(g, s.Disputed)
+		g := a.groups[c.Group-1]
+		want := health.Sample{Slot: c.Slot, Hash: c.Hash, Results: c.Results, Log: c.Log}
+		inLog := c.Slot <= chosen[c.Group-1] // not after a rejoin, or after a power loss with relaxed fsync
+		g.ExpectHash(want, inLog, filepath.Join(a.c.Dir, recovery.ConfirmedFile))
+		if inLog {
+			g.hashes.verdict.confirmed = want
+		}
+		if c.Diverged != 0 {
+			a.beginDivergence(g, c.Diverged)
 		}
 	}
 	return nil
 }
 
-func headerOf(line []byte) []byte {
-	return fmt.Appendf(nil, confirmedHeader, crc32.Checksum(line, wire.Castagnoli))
-}
-
-// saveVerdictsIfDue saves a dispute at once, and confirmations at intervals.
+// saveVerdictsIfDue saves a divergence at once, and confirmations at intervals.
 func (a *Controller) saveVerdictsIfDue(now int64) {
-	v := &a.verdicts
-	if v.unsaved.Load() && (now >= v.saveAt || v.disputes.Load() > 0) {
-		v.saveAt = now + int64(a.c.HashInterval)/savesPerRound
+	f := &a.file
+	if f.outdated.Load() && (f.urgent.Swap(false) || now >= f.saveAt) {
+		f.saveAt = now + int64(a.c.HashInterval)/savesPerRound
 		a.saveVerdicts()
 	}
 }
 
 // saveVerdicts writes the file if it is outdated. After an error, the earlier content still holds, and Step tries again.
 func (a *Controller) saveVerdicts() {
-	v := &a.verdicts
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.closed || !v.unsaved.Swap(false) {
+	f := &a.file
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.closed || !f.outdated.Swap(false) {
 		return
 	}
-	var all []storedGroup
+	var all []recovery.Confirmed
 	for _, g := range a.groups {
 		g.hashes.mu.Lock()
-		s := g.hashes.verdict.stored
+		x := g.hashes.verdict.confirmed
+		diverged := g.hashes.verdict.diverged
 		g.hashes.mu.Unlock()
-		if s != (stored{}) {
-			c := s.Confirmed
-			all = append(all, storedGroup{g.id, c.Slot, c.Hash, c.Results, c.Log, s.Disputed})
+		if x.Slot != 0 || diverged != 0 {
+			all = append(all, recovery.Confirmed{
+				Group: g.id, Slot: x.Slot, Hash: x.Hash, Results: x.Results, Log: x.Log, Diverged: diverged,
+			})
 		}
 	}
-	line, _ := json.Marshal(all) // it has only numbers
-	if vfs.ReplaceSmall(a.c.FS, a.confirmedPath(), fmt.Appendf(nil, "%s\n%s\n", headerOf(line), line)) != nil {
-		v.unsaved.Store(true)
+	err := recovery.WriteConfirmed(a.c.FS, a.c.Dir, all)
+	if err != nil {
+		f.outdated.Store(true)
 	}
+	if err != nil && !f.failed {
+		a.c.Log.Warn("cannot save the outcome of comparing the replicas; the node keeps trying", "err", err)
+	}
+	f.failed = err != nil
 }
 
 // closeVerdicts saves the verdicts for the last time.
 func (a *Controller) closeVerdicts() {
 	a.saveVerdicts()
-	a.verdicts.mu.Lock()
-	defer a.verdicts.mu.Unlock()
-	a.verdicts.closed = true
+	a.file.mu.Lock()
+	defer a.file.mu.Unlock()
+	a.file.closed = true
 }

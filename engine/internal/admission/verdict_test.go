@@ -1,12 +1,9 @@
 package admission
 
 import (
-	"bytes"
-	"os"
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
@@ -27,9 +24,9 @@ func (f *fixture) outcome() string {
 	switch {
 	case f.outvoted:
 		return "stops"
-	case f.g.dispute.Waits():
+	case f.g.divergence.Waits():
 		return "waits"
-	case f.g.dispute != nil:
+	case f.g.divergence != nil:
 		return "refuses"
 	}
 	return "serves"
@@ -86,14 +83,14 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
-// A restart must not end a dispute, and neither must an agreement from before it.
-func TestDisputeLastsUntilMajorityAgrees(t *testing.T) {
+// A restart must not end a divergence, and neither must an agreement from before it.
+func TestDivergenceLastsUntilMajorityAgrees(t *testing.T) {
 	f := newFixture(t, 3, Config{Descriptor: atLevel(feature.Highest)})
 	f.report(1, "aa")
 	f.report(2, "ab")
 	f.run(time.Second)
 	f = newFixture(t, 3, f.c)
-	f.must(f.LoadVerdicts())
+	f.must(f.LoadVerdicts([]wire.Slot{2, 0}))
 	f.expectOutcome("waits")
 	f.run(compareWait + time.Second)
 	f.expectOutcome("refuses")
@@ -102,40 +99,31 @@ func TestDisputeLastsUntilMajorityAgrees(t *testing.T) {
 	f.expectOutcome("refuses")
 	f.report(3, "aa")
 	f.expectOutcome("serves")
-	f.Close()
-
-	f = newFixture(t, 3, f.c)
-	f.must(f.LoadVerdicts())
+	f = f.restart(2)
 	f.expectOutcome("serves")
 	f.report(1, "b") // edited builds may agree before the confirmed slot
 	f.report(2, "b")
-	f.Close()
-
-	f = newFixture(t, 3, f.c)
-	f.must(f.LoadVerdicts())
+	f = f.restart(2)
 	if want := (health.Sample{Slot: 2, Hash: 'a'}); f.g.expected != want {
 		t.Errorf("the replay must reach %+v, want %+v", f.g.expected, want)
 	}
 }
 
-// The stored sample must be read, and a changed digit in it must not make the node refuse its build.
-func TestConfirmedFile(t *testing.T) {
-	sample, err := os.ReadFile("testdata/confirmed-1")
-	if err != nil {
-		t.Fatal(err)
+// A log that has lost its end must not keep the node from confirming the slots that are chosen again.
+func TestConfirmationBeyondTheLog(t *testing.T) {
+	f := newFixture(t, 1, Config{})
+	f.report(1, "aaa")
+	f = f.restart(1)
+	f.report(1, "ab")
+	if f = f.restart(f.g.chosen); f.g.expected != (health.Sample{Slot: 2, Hash: 'b'}) {
+		t.Errorf("the replay must reach %+v", f.g.expected)
 	}
-	for _, damaged := range []bool{false, true} {
-		f := newFixture(t, 3, Config{})
-		text := sample
-		want := health.Sample{Slot: 41, Hash: 1<<64 - 3, Results: true, Log: 7}
-		if damaged {
-			text = bytes.Replace(sample, []byte(":41"), []byte(":42"), 1)
-			want = health.Sample{}
-		}
-		f.must(vfs.ReplaceSmall(f.c.FS, f.confirmedPath(), text))
-		f.must(f.LoadVerdicts())
-		if f.g.expected != want || (f.h.dispute == nil) != damaged {
-			t.Errorf("damaged=%v: got %+v and the dispute %v", damaged, f.g.expected, f.h.dispute)
-		}
-	}
+}
+
+// restart stops the node, and starts it with a log that is chosen up to the given slot.
+func (f *fixture) restart(chosen wire.Slot) *fixture {
+	f.Close()
+	f = newFixture(f.t, len(f.c.Nodes), f.c)
+	f.must(f.LoadVerdicts([]wire.Slot{chosen, 0}))
+	return f
 }

@@ -54,7 +54,7 @@ func (r *Reader) startQueries() {
 		switch q := b.q; {
 		case r.a.dead || r.a.stopped:
 			q.Fail(r.a.requests, wire.StatusClosed)
-		case q.Gone(0): // the rest of its block may still be wanted
+		case q.Gone(0), r.a.Hashes.Divergence().Refuses(): // the rest of its block needs an answer too
 			r.answerQuery(q, b.epoch)
 		case !r.expire(q):
 			r.start(b)

@@ -34,13 +34,13 @@ func (t *Typed) Close(save bool) error {
 		return nil
 	}
 	defer t.a.sessions.Release()
-	if !save || t.a.dead || !t.SavesAtClose() || t.a.Replay.unchecked() {
+	if !save || t.a.dead || !t.SavesAtClose() || t.a.Replay.Running() {
 		return nil
 	}
 	if t.a.sessions.Commands == 0 || t.a.applied <= t.a.snapshots.Newest() {
 		return nil
 	}
-	if t.a.Hashes.Dispute() != nil {
+	if t.a.Hashes.Divergence() != nil {
 		t.a.log.Warn("the state is not saved, because it differs from a peer's, so the next start replays the log")
 		return nil
 	}

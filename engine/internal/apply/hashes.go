@@ -9,10 +9,10 @@ import (
 
 // Hashes samples an applier's state, so that replicas can be compared.
 type Hashes struct {
-	a        *Applier
-	sampler  health.Sampler
-	sampling atomic.Bool // a request of ReadSamples is pending
-	dispute  atomic.Pointer[Dispute]
+	a          *Applier
+	sampler    health.Sampler
+	sampling   atomic.Bool // a request of ReadSamples is pending
+	divergence atomic.Pointer[Divergence]
 }
 
 // sampleHash records the state hash after the slot that was just applied, if the sampler wants it.
@@ -42,8 +42,8 @@ func (hs *Hashes) Samples(urgent bool, fn func([]health.Sample)) {
 // Large reports whether the state is typed, and takes long to hash. Call it only from a ReadState callback.
 func (hs *Hashes) Large() bool { return hs.a.Typed.HasSchema() && hs.a.Typed.sm.Outgrown() }
 
-// forget drops the samples from before a reset of the results' hash, which would still differ from the peers'.
-func (hs *Hashes) forget() {
+// dropSamples drops the samples from before a reset of the results' hash, which would still differ from the peers'.
+func (hs *Hashes) dropSamples() {
 	hs.sampler = health.Sampler{}
 	if h := hs.a.Typed.hashes; h != nil {
 		h.inTurn(func() { h.samples = health.Sampler{} })
@@ -94,8 +94,7 @@ func (hs *Hashes) sample() (x health.Sample, ok bool) {
 // stateHash returns the state machine's hash if it implements Hasher. As with queries, a panic is logged and does not
 // stop the node.
 func (hs *Hashes) stateHash() (hash uint64, ok bool) {
-	h, ok := hs.a.sm.(api.Hasher)
-	if !ok {
+	if !hs.a.Hasher() {
 		return 0, false
 	}
 	hs.a.enter(callHash)
@@ -106,5 +105,5 @@ func (hs *Hashes) stateHash() (hash uint64, ok bool) {
 			hash, ok = 0, false
 		}
 	}()
-	return h.StateHash(), true
+	return hs.a.sm.(api.Hasher).StateHash(), true
 }

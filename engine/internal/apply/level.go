@@ -6,6 +6,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/level"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -91,7 +92,7 @@ func (a *Applier) applyLevels(blk wire.Block) {
 		a.sessions.Results = 1 // all replicas start here, because older builds' snapshots lack the hash
 	}
 	if blk.ResetsResults() {
-		a.Hashes.forget()
+		a.Hashes.dropSamples()
 	}
 	schema := blk.Bytes()[wire.BlockHeaderSize:]
 	if err := a.reach(level.Levels{Level: int(blk.Level()), Version: blk.Version()}, schema); err != nil {
@@ -185,6 +186,9 @@ func (a *Applier) resultChecksum() uint32 {
 
 // Hasher reports whether the state machine has its own hash.
 func (a *Applier) Hasher() bool {
+	if w, wraps := a.sm.(upkeep.Wrapper); wraps {
+		return w.WrapsHasher()
+	}
 	_, ok := a.sm.(api.Hasher)
 	return ok
 }

@@ -29,7 +29,7 @@ type Reader struct {
 
 // mustWait reports whether a query that needs the given slot cannot be answered yet.
 func (r *Reader) mustWait(slot wire.Slot) bool {
-	return slot > r.a.applied || r.a.Hashes.Dispute().Waits()
+	return slot > r.a.applied || r.a.Hashes.Divergence().Waits()
 }
 
 // stale answers a query from the present state.
@@ -175,7 +175,7 @@ func (r *Reader) expire(q *request.Query) bool {
 func (r *Reader) read(q *request.Query) {
 	r.out = wire.Answer{Slot: r.a.applied}
 	r.concurrency = 0
-	if err := r.a.Hashes.Dispute().Err(); err != nil {
+	if err := r.a.Hashes.Divergence().Err(); err != nil {
 		r.refuse(q, err)
 		return
 	}

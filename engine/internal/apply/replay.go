@@ -2,11 +2,9 @@ package apply
 
 import (
 	"fmt"
-	"time"
 
 	"go.uber.org/atomic"
 
-	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 )
 
@@ -15,37 +13,26 @@ import (
 type Replay struct {
 	Passed atomic.Bool // the hashes were compared, and equal; the simulator counts that
 
-	a          *Applier
-	want       health.Sample // its slot is 0 if there is nothing to check
-	file       string        // holds want
-	progressed aligned.Int64 // when a slot before want was last applied, by Host.Now
+	a     *Applier
+	want  health.Sample // its slot is 0 if there is nothing to check
+	inLog bool          // the node's own log leads to that slot
+	file  string        // holds want
 }
-
-// replayStall ends the wait for the confirmed slot. The log may have lost it, or may need a snapshot to make room for it.
-const replayStall = 10 * time.Second
 
 // Expect sets the confirmed hash, and the file that an operator can remove to skip the check. Call it before the first Step.
-func (r *Replay) Expect(want health.Sample, file string) {
+func (r *Replay) Expect(want health.Sample, inLog bool, file string) {
 	r.want = want
+	r.inLog = inLog
 	r.file = file
-	r.progressed.Store(r.a.host.Now())
 }
 
-// unchecked reports whether the applier has yet to reach the confirmed slot.
-func (r *Replay) unchecked() bool { return r.a.Applied() < r.want.Slot }
-
-// Running reports whether the applier is on its way to the confirmed slot. The state must not be saved meanwhile, so that the
-// previous build can still replay the log.
-func (r *Replay) Running() bool {
-	return r.unchecked() && r.a.host.Now()-r.progressed.Load() < int64(replayStall)
-}
+// Running reports whether the applier is replaying its own log, and has yet to reach the confirmed slot. The state must not be
+// saved meanwhile, so that the previous build can still replay the log.
+func (r *Replay) Running() bool { return r.inLog && r.a.Applied() < r.want.Slot }
 
 // check follows each slot, before other goroutines see it as applied. It returns an error if the state is not the confirmed one.
 func (r *Replay) check() error {
 	a := r.a
-	if a.applied < r.want.Slot {
-		r.progressed.Store(a.host.Now())
-	}
 	// With relaxed fsync or after a repair, the slot may have been chosen again with other commands.
 	if a.applied != r.want.Slot || a.checksum != r.want.Log {
 		return nil
@@ -60,8 +47,8 @@ func (r *Replay) check() error {
 	}
 	return fmt.Errorf("engine: this build computes another state or other results from the log than the previous run did, by "+
 		"slot %d. The data is intact: go back to the previous build. To change a command, raise Config.StateMachineVersion, and "+
-		"keep the old behavior below that version. If the build is unchanged, its state machine is not deterministic: correct "+
-		"that, and remove %s to accept the state that the log now gives", r.want.Slot, r.file)
+		"keep the old behavior below that version. Only if the previous build was the faulty one, or was not deterministic, "+
+		"remove %s to accept the state that this build computes", r.want.Slot, r.file)
 }
 
 // sample hashes the present state as the samples for the peers do, but waits for the result.

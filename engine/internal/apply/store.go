@@ -67,7 +67,7 @@ func (a *Applier) CloseStore(commit bool) (err error) {
 	if a.store == nil {
 		return nil
 	}
-	if commit && !a.dead && !a.Replay.unchecked() && a.snapshots.Closing() {
+	if commit && !a.dead && !a.Replay.Running() && a.snapshots.Closing() {
 		err = a.store.commit(true)
 	}
 	a.sessions.Release()
@@ -175,7 +175,7 @@ func (st *store) commitIfDue(retry bool) {
 
 // maintain handles an itemSnapshot for a DiskStateMachine.
 func (st *store) maintain(it *item) {
-	if st.a.Replay.Running() { // only a lack of memory forces a commit
+	if st.a.Replay.Running() { // a transaction must not grow without bounds, but age and requests can wait
 		st.commitIfDue(true)
 		return
 	}

@@ -71,7 +71,7 @@ func (c *Checkup) Report() *health.Report {
 		if g.Store != nil { // so that the report does not call a node ready whose files were just deleted
 			g.Applier.Scrubber.Scrub(g.Store.Missing, false)
 		}
-		if d := g.Applier.Hashes.Dispute(); d.Refuses() {
+		if d := g.Applier.Hashes.Divergence(); d.Refuses() {
 			r.Diverged = d.Why
 		}
 		states[i] = c.sample(g)
@@ -79,7 +79,7 @@ func (c *Checkup) Report() *health.Report {
 	hashing, cancel := c.Node.Within(hashTimeout)
 	defer cancel()
 	for i, state := range states {
-		s := latest(hashing, state)
+		s := awaitSamples(hashing, state)
 		r.Groups[i].Busy = s.Busy
 		r.Groups[i].Samples = s.Samples
 		r.Groups[i].Large = s.Large
@@ -131,8 +131,8 @@ func (c *Checkup) sample(g *duty.Group) <-chan health.Group {
 	return states
 }
 
-// latest returns the last value from a channel of sample. It gives up on the hash of a large state when ctx ends.
-func latest(ctx context.Context, states <-chan health.Group) health.Group {
+// awaitSamples returns the last value from a channel of sample. It gives up on the hash of a large state when ctx ends.
+func awaitSamples(ctx context.Context, states <-chan health.Group) health.Group {
 	s := <-states
 	var timeout <-chan struct{}
 	if s.Large && len(states) == 0 {

@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -23,9 +24,9 @@ import (
 // known to differ from the others.
 func (p *refounding) checkOneCluster() error {
 	for i, a := range p.dirs {
-		if _, err := os.Stat(filepath.Join(a.dir, OutvotedFile)); err == nil && len(p.dirs) > 1 {
-			return fmt.Errorf("engine: the node of %s was stopped because a majority had another state: leave that "+
-				"directory out, or pass only it if its state is the right one", a.dir)
+		if len(p.dirs) > 1 && a.diverged() {
+			return fmt.Errorf("engine: the node of %s has found another state on a peer, and no majority has confirmed its "+
+				"own: pass only directories whose state is right, or only this one", a.dir)
 		}
 		for _, b := range p.dirs[i+1:] {
 			if why := a.differsFrom(b); why != "" {
@@ -37,6 +38,13 @@ func (p *refounding) checkOneCluster() error {
 		}
 	}
 	return nil
+}
+
+// diverged reports whether the node was outvoted, or was waiting for a majority to confirm its state.
+func (s *source) diverged() bool {
+	_, err := os.Stat(filepath.Join(s.dir, OutvotedFile))
+	groups, _ := ReadConfirmed(vfs.OS(), s.dir) // a damaged file is no evidence
+	return err == nil || slices.ContainsFunc(groups, func(c Confirmed) bool { return c.Diverged != 0 })
 }
 
 func errDifferentClusters(a, b *source, why string) error {

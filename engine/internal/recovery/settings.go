@@ -34,9 +34,6 @@ const DivergedFile = "diverged"
 // OutvotedFile is like DivergedFile, for a node whose log is right but whose state differs from a majority's.
 const OutvotedFile = "outvoted"
 
-// ConfirmedFile is the file in the data directory that holds the last hash of each group that a majority has confirmed.
-const ConfirmedFile = "confirmed"
-
 // Settings is the part of a node's configuration that locates its data directory or is recorded there. The fields are
 // documented at engine.Config.
 type Settings struct {

@@ -177,16 +177,16 @@ func (l *Loop) asksForWholeLog(m *wire.Message) bool {
 
 // serveEmpty handles a request for the whole log, or returns false if the core should answer it.
 func (l *Loop) serveEmpty(m *wire.Message) bool {
-	dispute := l.applier.Hashes.Dispute()
-	if dispute.Waits() { // this replica may be about to be outvoted
+	divergence := l.applier.Hashes.Divergence()
+	if divergence.Waits() { // this replica may be about to be outvoted
 		return true
 	}
-	leaderFirst := dispute != nil || l.applier.Typed.HasSchema()
+	leaderFirst := divergence != nil || l.applier.Typed.HasSchema()
 	if leaderFirst && l.snapshots.LeavesEmptyToLeader(m.From, m.Kind) {
 		return true
 	}
-	if dispute != nil { // the operator has chosen this state, to which the log may not lead again
-		l.snapshots.SupplyFrom(min(dispute.Since, l.applier.Applied()))
+	if divergence != nil && l.c.Mode == paxos.ModeMulti { // the repair copies the leader's state, which a replay may not reproduce
+		l.snapshots.SupplyFrom(min(divergence.Since, l.applier.Applied()))
 	}
 	return l.snapshots.ServeEmpty(m.From)
 }

@@ -94,20 +94,20 @@ func (l *Loop) batchDue() bool {
 // admit gives the proposer a client's block, which arrived at the given time, or rejects it.
 func (l *Loop) admit(item batching.Item[api.Completion], arrived int64) {
 	status := l.notLeading()
-	var dispute *apply.Dispute
+	var divergence *apply.Divergence
 	if l.leading() && item.Block.Count() > 0 { // the repair may need directives
-		dispute = l.applier.Hashes.Dispute()
+		divergence = l.applier.Hashes.Divergence()
 	}
 	switch refusal := l.host.Refusal(item.Frame.Len()); {
 	case refusal != wire.StatusOK && (l.leading() || l.core.Status().Leader == 0):
 		// The log cannot be written, for example because the disk is full, so reject the new block. A leader keeps the
 		// blocks that it has already queued, and steps down if the problem lasts too long.
 		status = refusal
-	case dispute.Waits():
+	case divergence.Waits():
 		status = wire.StatusBusy
-	case dispute.Refuses():
+	case divergence.Refuses():
 		item.Frame.Release()
-		l.requests.RefuseDiverged(item.Waiter, dispute.Why)
+		l.requests.RefuseDiverged(item.Waiter, divergence.Why)
 		return
 	case l.leading() && l.logFull.why != "":
 		item.Frame.Release()

@@ -28,7 +28,9 @@ func (l *Loop) event(e *paxos.Event) {
 		l.c.OnEvent(*e)
 	}
 	if e.Kind == paxos.EventPeerBehind {
-		l.snapshots.Send(e.Peer, e.Slot)
+		if l.applier.Hashes.Divergence() == nil { // a copy of this state would outvote the peer that differs
+			l.snapshots.Send(e.Peer, e.Slot)
+		}
 		return
 	}
 	if e.Kind == paxos.EventDuel || e.Kind == paxos.EventDisplaced || e.Kind == paxos.EventCollision {

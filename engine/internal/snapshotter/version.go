@@ -2,6 +2,7 @@ package snapshotter
 
 import (
 	"errors"
+	"sync/atomic"
 
 	"github.com/paxbench/paxbench/wire"
 )
@@ -24,13 +25,14 @@ func (k *Keeper) VersionFrom(s wire.Slot) { k.versionFrom.Store(uint64(s)) }
 
 // SupplyFrom makes an empty peer get a snapshot of slot s or a later one, which must be applied, instead of the log.
 func (k *Keeper) SupplyFrom(s wire.Slot) {
-	if uint64(s) <= k.versionFrom.Load() {
-		return
+	raise := func(slot *atomic.Uint64) { // if the applier stores a slot meanwhile, that one is no earlier
+		old := slot.Load()
+		slot.CompareAndSwap(old, max(old, uint64(s)))
 	}
-	if k.store == nil { // a store writes one for each transfer
-		k.versionRose.Store(uint64(s))
+	if k.store == nil && s > k.Newest() { // a store writes a snapshot for each transfer
+		raise(&k.versionRose)
 	}
-	k.versionFrom.Store(uint64(s))
+	raise(&k.versionFrom)
 }
 
 // VersionUnsaved reports whether a restart would execute slots of an earlier version.

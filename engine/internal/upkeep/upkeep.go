@@ -31,3 +31,6 @@ type Host interface {
 	// Now reads a monotonic clock.
 	Now() time.Duration
 }
+
+// Wrapper is a state machine of package enginetest. It has the method StateHash even if the one that it wraps has none.
+type Wrapper interface{ WrapsHasher() bool }

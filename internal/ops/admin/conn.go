@@ -126,6 +126,12 @@ type ReadPoint struct {
 	By   *Conn // the node that confirmed the slot with a quorum
 }
 
+// isAnswer reports whether a query's error comes from the state machine or from differing replicas, after a quorum has confirmed
+// the slot.
+func isAnswer(err error) bool {
+	return errors.Is(err, client.ErrInvalid) || errors.Is(err, client.ErrDiverged)
+}
+
 // ErrNoQuorum means that no ReadPoint could be taken.
 var ErrNoQuorum = errors.New("no node can confirm the latest acknowledged write with a quorum")
 
@@ -145,7 +151,7 @@ func (all Conns) ReadPoint(ctx context.Context, g wire.GroupID, query []byte) (R
 	answers := make(chan ReadPoint, len(all))
 	for _, c := range all {
 		go func() {
-			if _, slot, err := c.QueryOf(ctx, g, query, mode); err == nil || errors.Is(err, client.ErrInvalid) {
+			if _, slot, err := c.QueryOf(ctx, g, query, mode); err == nil || isAnswer(err) {
 				answers <- ReadPoint{slot, c}
 			} else {
 				answers <- ReadPoint{}

@@ -52,6 +52,8 @@ func refusalOf(err error) *refusal {
 	case errors.Is(err, engine.ErrTooLarge):
 		return refuse(http.StatusRequestEntityTooLarge, "too_large",
 			fmt.Sprintf("the key and the value must fit in a command of %d bytes", wire.CommandBytesMax))
+	case errors.Is(err, engine.ErrDiverged):
+		return refuse(http.StatusServiceUnavailable, "unavailable", "not executed: "+err.Error())
 	case errors.Is(err, engine.ErrUnknown):
 		return refuse(http.StatusGatewayTimeout, "unknown",
 			"the write may or may not have been executed; it is safe to repeat only with an Idempotency-Key: "+err.Error())

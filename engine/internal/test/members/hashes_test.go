@@ -231,6 +231,10 @@ func TestNoMajorityRefuses(t *testing.T) {
 		time.Sleep(6 * time.Second)
 		c.expectRefusals()
 		c.StopAll()
+		_, err := engine.PlanRefounding(engine.RefoundConfig{From: []string{c.DirOf(1), c.DirOf(2)}, NewStore: rig.NewDiskTally})
+		if err == nil || !strings.Contains(err.Error(), "another state") {
+			t.Errorf("refound from two sides: %v", err)
+		}
 		c.StartAll()
 		c.expectRefusals()
 
@@ -241,8 +245,32 @@ func TestNoMajorityRefuses(t *testing.T) {
 		c.Start(1)
 		expectDiverged(t, "Wait", c.awaitFailure(3), recovery.OutvotedFile)
 		c.expectCount("1", 1, 2)
-		_, err := c.Nodes[1].Group(1).Do(t.Context(), []byte("old"))
+		_, err = c.Nodes[1].Group(1).Do(t.Context(), []byte("old"))
 		c.Must(err)
+	})
+}
+
+// A node that has been down must not break a tie by installing the snapshot of whichever side leads.
+func TestLaggingNodeBreaksNoTie(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newMixedCluster(t, false, resultsOnly, 5, 0, 0)
+		small := c.Config
+		c.Config = func(config *engine.Config) {
+			small(config)
+			rig.SmallSnapshots(config)
+		}
+		c.StopAll()
+		c.Start(1)
+		c.Start(2)
+		c.lead(1)
+		c.Propose("new")
+		c.Trimmed(c.Nodes[1].Group(1).Status().Applied)
+		time.Sleep(6 * time.Second)
+		c.expectRefusals()
+		c.Start(3)
+		time.Sleep(time.Minute)
+		c.Stop(3)
+		c.expectRefusals()
 	})
 }
 
@@ -291,22 +319,18 @@ func TestReplayMustReachConfirmedHash(t *testing.T) {
 				c.extra[id] = 5
 			}
 			c.Net.Heal()
-			c.StartAll()
-			refused := 0
-			for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
-				for id, n := range c.Nodes {
+			for _, id := range ids { // each alone, because none may need a peer to find out
+				n := c.Start(id)
+				testcluster.Eventually(t, "the node stops", func() bool {
 					if n.Ready() == nil {
 						t.Fatalf("node %d is ready with the edited build", id)
 					}
-					if err := n.Err(); err != nil && strings.Contains(c.awaitFailure(id).Error(), "previous build") {
-						refused++
-					}
+					return n.Err() != nil
+				})
+				if err := c.awaitFailure(id); !strings.Contains(err.Error(), "previous build") {
+					t.Fatal(err)
 				}
 			}
-			if refused == 0 { // the others may be left without a quorum
-				t.Fatal("no node has refused the build")
-			}
-			c.StopAll()
 			clear(c.extra)
 			c.StartAll()
 			c.expectCount("1", ids...)
