@@ -480,6 +480,16 @@ func (d *Driver) Tell(peer wire.NodeID, asker transport.Standing) transport.Stan
 // NeedsPeers reports whether AcceptTornTail would not end the node's recovery.
 func (d controls) NeedsPeers() bool { return d.n.admission.NeedsPeers() }
 
+// TakeCheckedReplays returns the number of groups whose replay has reached the confirmed hash since the last call.
+func (d controls) TakeCheckedReplays() (n int) {
+	for _, g := range d.n.groups {
+		if g.applier.Replay.Passed.Swap(false) {
+			n++
+		}
+	}
+	return n
+}
+
 // AwaitsWitnesses reports whether the node runs on a copy that its peers have not confirmed yet.
 func (d controls) AwaitsWitnesses() bool { return d.n.admission.Copied() }
 

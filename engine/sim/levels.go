@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/identity"
-	"github.com/paxbench/paxbench/engine/internal/inspect"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -101,11 +101,7 @@ func (p *proc) inquire(ask func(wire.NodeID) (transport.Standing, error)) {
 		w.counts["versions raised"]++
 	}
 	p.noteLevels()
-	for _, r := range p.reps {
-		if inspect.OfGroup(r.d.Group()).Applier.Replay.Passed.Swap(false) {
-			w.counts["replays checked"]++
-		}
-	}
+	w.counts["replays checked"] += hidden.In(p.d).TakeCheckedReplays()
 	if n := p.d.Divergent(); n > 0 {
 		w.fail("hashes", p.id, 0, "reports %d replicas whose hashes differ", n)
 	}

@@ -156,11 +156,16 @@ func TestSlowGroupKeepsNodeRecovering(t *testing.T) {
 // Unless the node saves that proof, its next start with AcceptTornTail votes without the lost vote.
 func TestProofDuringRecoveryIsSaved(t *testing.T) {
 	w := calmWorld(t)
-	w.clientsActive = false
-	w.runUntil(w.now+int64(time.Second), nil)
 	leader := w.leaderOf(w.oracles[0])
 	followers := slices.DeleteFunc(slices.Clone(w.procs), func(p *proc) bool { return p == leader })
 	p := followers[0]
+	followers[1].pausedUntil = 1 << 62 // so that the next slot needs the vote of p
+	last := leader.reps[0].d.Status().Last
+	w.runUntil(w.now+int64(time.Second), func() bool { // in an idle log, the record of a confirmed hash would come last
+		s := leader.reps[0].d.Status()
+		return s.Last > last && s.Chosen == s.Last
+	})
+	w.clientsActive = false
 	w.nemesis.damageLogTail(p)
 	followers[1].crash(false)
 	p.start(false)
