@@ -215,6 +215,8 @@ func (c *simCluster) start(nd *testNode) {
 		st.TornTail(nd.recoveryReason)
 	} else if nd.recoveryReason == copiedLog {
 		st.Copied(nd.recoveryReason)
+	} else if nd.recoveryReason == movedLog {
+		st.Moved(nd.recoveryReason)
 	} else if nd.recoveryReason == unsyncedLog {
 		st.Rebooted(nd.recoveryReason)
 	} else if nd.recoveryReason != "" {
@@ -274,6 +276,9 @@ const unfinishedWrite = "its last write is unfinished"
 
 // copiedLog is the recoveryReason of a node that starts on a copy of its log.
 const copiedLog = "its log is a copy"
+
+// movedLog is like copiedLog, for a copy from a clean stop.
+const movedLog = "its log was moved"
 
 // unsyncedLog is the recoveryReason of a node that was rebooted under relaxed fsync.
 const unsyncedLog = "its log was not synced"

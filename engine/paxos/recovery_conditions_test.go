@@ -304,7 +304,7 @@ func TestDeadlineNeedsAQuorum(t *testing.T) {
 		want     bool
 	}{
 		{"", doubt.SawReboot, []wire.NodeID{2, 3}, true},
-		{"", doubt.SawMove, []wire.NodeID{2, 3}, true},
+		{"", doubt.SawMove, []wire.NodeID{2, 3, 4}, false},
 		{"", doubt.SawReboot, []wire.NodeID{2}, false},
 		{"", doubt.SawUnfinished, []wire.NodeID{2, 3, 4}, false},
 		{"", doubt.SawUnfinished | doubt.SawReboot, []wire.NodeID{2, 3, 4}, false},

@@ -38,16 +38,15 @@ func (s *State) Suspect(why string) { s.doubts.add(doubt.SawDamage.If(why != "")
 // recover without a recovery quorum, once every voter has replied.
 func (s *State) TornTail(why string) { s.doubts.add(doubt.SawUnfinished, why) }
 
-// Moved is like TornTail, for a copy of a stopped replica's log. After a few election timeouts, the replies of a quorum are
-// enough. The caller must check that the replica has not run since.
+// Moved is like TornTail, for a copy of a stopped replica's log. The replica may have run since.
 func (s *State) Moved(why string) { s.doubts.add(doubt.SawMove, why) }
 
-// Copied is like Moved, for a copy that may lack everything that the replica has written since. Without a recovery quorum,
-// the replica waits for every member, however long that takes.
+// Copied is like Moved, for a copy of a log that was in use.
 func (s *State) Copied(why string) { s.doubts.add(doubt.SawCopy, why) }
 
-// Rebooted is like Moved, for a log that was not synced when its machine restarted. A joining replica then waits only a
-// bounded time for a leader, because the election may need its vote.
+// Rebooted is like TornTail, for a log that was not synced when its machine restarted. After a few election timeouts, the
+// replies of a quorum are enough. A joining replica waits only a bounded time for a leader, because the election may need
+// its vote.
 func (s *State) Rebooted(why string) { s.doubts.add(doubt.SawReboot, why) }
 
 // Vouch records an operator's assertion that the disk has lost nothing. It overrides Suspect.

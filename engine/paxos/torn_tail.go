@@ -19,10 +19,11 @@ import (
 // If the write really was unfinished, the replica has lost nothing that it had acknowledged. Adopting more is then safe:
 // a higher promise only refuses more, and an adopted vote completes no quorum. If the disk has erased an acknowledged
 // write instead, any one voter may hold the only other copy. So the replica waits for all of them, however long that takes,
-// and only an operator can end the wait (State.Vouch). The same goes for a copy of a log that was in use.
+// and only an operator can end the wait (State.Vouch). The same goes for a copy of a log, because any one voter may be the
+// only one that has seen a later run.
 //
-// Two cases have a deadline: a copy of a stopped replica's log, which shows no sign of a loss, and a reboot under relaxed
-// fsync, whose risk the user has chosen. After tornTailWait, the replies of a quorum are enough, counting the replica itself.
+// Only a reboot under relaxed fsync, whose risk the user has chosen, has a deadline. After tornTailWait, the replies of a
+// quorum are enough, counting the replica itself.
 //
 // Evidence that acknowledged records are lost makes it an ordinary recovery. That evidence can come from Replica.Doubt, or
 // from the startup check and the poll, which therefore come first: a peer forgets its evidence at our request.

@@ -79,6 +79,7 @@ import (
 //	                                 connections take K ticks
 //	rot node=I [lose=K]              remove the last K records of a stopped node, which notices the damage
 //	torn node=I [lose=K] [copy]      like rot, but the log looks as after an unfinished write, or is a copy
+//	torn node=I [lose=K] moved       like torn, as a copy of a stopped node's log
 //	torn node=I reboot               like torn, as after a reboot under relaxed fsync
 //	rollback node=I lose=K           like rot, but the node does not notice
 //	unmount node=I                   give a stopped node an empty log, on which it knows that it has lost votes
@@ -360,6 +361,8 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		tr.c.rot(nd, arg("lose", 0))
 		if nd.recoveryReason = unfinishedWrite; d.HasArg("copy") {
 			nd.recoveryReason = copiedLog
+		} else if d.HasArg("moved") {
+			nd.recoveryReason = movedLog
 		} else if d.HasArg("reboot") {
 			nd.recoveryReason = unsyncedLog
 		}

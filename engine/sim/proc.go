@@ -219,7 +219,8 @@ func (p *proc) start(bootstrap bool) {
 	}
 	p.checkTail(d.Verdict())
 	st := p.reps[0].d.Status()
-	p.lossState.discarded = hidden.In(p.reps[0].d).Verdict() == doubt.Unfinished.String()
+	verdict := doubt.Parse(hidden.In(p.reps[0].d).Verdict())
+	p.lossState.waitsForAll = verdict == doubt.Unfinished || verdict == doubt.Moved
 	damaged := st.Suspect != "" && !st.TornTail
 	if damaged && p.lossState.garbled && !p.lossState.mayLackData() { // a start that crashed may have cut the tail off
 		p.lossState.tornByPower = true

@@ -283,11 +283,11 @@ func (p *proc) take(a remedy.Action, r remedy.Remedy) bool {
 }
 
 // removeHome restarts a waiting node without the sign of a copy, and reports whether it has. It does so only beside a
-// damaged node, which cannot confirm the copy. Any other move must end without an operator.
+// damaged or lost node, which cannot confirm the copy. Any other move must end without an operator.
 func (p *proc) removeHome() bool {
 	damaged := func(q *proc) bool {
 		if q.d == nil {
-			return false
+			return q.lost
 		}
 		st := q.reps[0].d.Status()
 		return st.Suspect != "" && !st.TornTail
@@ -321,7 +321,7 @@ func (p *proc) connectMembers() {
 			return reached.voters(&m) < min(prepare, accept) || !m.Has(p.id)
 		})
 	})
-	if lacksQuorum || !p.lossState.tornTail || p.lossState.discarded {
+	if lacksQuorum || !p.lossState.tornTail || p.lossState.waitsForAll {
 		w.net.heal()
 	}
 }

@@ -318,12 +318,12 @@ func (r *replica) rolledBackToAlone() bool {
 	return wasAlone && p.lossState.rolledBack && p.lossState.unawareIn(r.o.g)
 }
 
-// judgeRecovery is called when the replica ends a recovery. If that was from a reboot or a move, the replica may have
+// judgeRecovery is called when the replica ends a recovery. If that was from a reboot, the replica may have
 // given up on absent members, and so on the votes that it has really lost.
 func (r *replica) judgeRecovery() {
 	p, s := r.p, &r.p.lossState
 	p.history.votes++
-	if s.tornTail && s.discarded {
+	if s.tornTail && s.waitsForAll {
 		r.checkWaitedForAll()
 	}
 	if !s.tornTail || !s.lostData || r.o.isRecoveryQuorum(r.answers.recovery, r.o.newest()) {
@@ -338,7 +338,8 @@ func (r *replica) judgeRecovery() {
 	}
 }
 
-// checkWaitedForAll checks that a voter that has discarded a write has heard from every voter, or from a recovery quorum.
+// checkWaitedForAll checks that a voter that has discarded a write or was moved has heard from every voter, or from a
+// recovery quorum.
 func (r *replica) checkWaitedForAll() {
 	p, members := r.p, r.o.newest()
 	if p.w.k.Changes || !members.Has(p.id) { // the replica may know other members than the oracle
@@ -346,7 +347,7 @@ func (r *replica) checkWaitedForAll() {
 	}
 	replied := r.answers.replied
 	if replied.voters(members) < len(members.Members)-1 && !r.o.isRecoveryQuorum(replied, members) {
-		p.w.fail("S15", p.id, 0, "votes again after discarding a write, although only %d voters have replied",
+		p.w.fail("S15", p.id, 0, "votes again after a move or a discarded write, although only %d voters have replied",
 			replied.voters(members))
 	}
 }

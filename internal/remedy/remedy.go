@@ -234,7 +234,7 @@ func (c Case) recovering() []Step {
 		return nil
 	case c.Verdict == doubt.Unfinished:
 		return append(wait, Step{OlderMembers, Upgrade}, Step{PeerLost, GiveUpWrite})
-	case c.Verdict == doubt.Copied:
+	case c.Verdict == doubt.Moved, c.Verdict == doubt.Copied:
 		return append(wait, Step{OlderMembers, Upgrade}, Step{CopyCurrent, RemoveMarker})
 	case c.Verdict < doubt.Damaged:
 		return append(wait, Step{OlderMembers, Upgrade})

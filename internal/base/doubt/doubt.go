@@ -35,7 +35,7 @@ const (
 	Intact     Verdict = iota // no recovery is needed
 	Vouched                   // a new incarnation, without asking any peer
 	Rebooted                  // the votes of all voters, or after a deadline those of a quorum
-	Moved                     // the same, but a joining node waits for a leader without a deadline
+	Moved                     // the votes of all voters
 	Unfinished                // the votes of all voters that still have a log, or an operator who vouches for the disk
 	Copied                    // the votes of all voters
 	Damaged                   // only that quorum, unless an operator vouches for the disk
@@ -90,7 +90,7 @@ func (e Evidence) If(found bool) Evidence {
 func (v Verdict) BestEffort() bool { return Rebooted <= v && v <= Copied }
 
 // HasDeadline reports whether the node gives up on voters that do not answer.
-func (v Verdict) HasDeadline() bool { return v == Rebooted || v == Moved }
+func (v Verdict) HasDeadline() bool { return v == Rebooted }
 
 var names = []string{"intact", "vouched", "rebooted", "moved", "unfinished", "copied", "damaged", "lost"}
 
