@@ -61,9 +61,9 @@ func (a *Controller) alone() bool {
 }
 
 // ListensFirst reports whether the node should delay serving, because its belief that it is the only voter may be
-// wrong. That is the case if it bootstrapped automatically on an empty directory, or if its directory is a copy.
+// wrong. That is the case if it bootstrapped automatically on an empty directory.
 func (a *Controller) ListensFirst() bool {
-	return a.registry != nil && a.alone() && (a.automatic() || a.Copied())
+	return a.registry != nil && a.alone() && a.automatic()
 }
 
 // StartsAlone returns Config.StartsAlone.

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -8,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/admission"
@@ -90,6 +92,7 @@ func TestSecondClusterStops(t *testing.T) {
 	c.AwaitUUID()
 	cfg := c.Halt(1)
 	older := copied(c, cfg)
+	c.Must(os.Remove(filepath.Join(older.Dir, rig.HomeFile))) // a volume's snapshot does not look like a copy
 	resume(c, cfg)
 	c.Must(c.Add(2))
 	c.Must(c.Add(3))
@@ -259,6 +262,70 @@ func TestCopyAdoptsVotes(t *testing.T) {
 	if n := resume(c, c.Halt(2)); rig.Parts(n).Admission.State() != admission.Intact {
 		t.Error("the directory still counts as a copy")
 	}
+}
+
+// Four of five nodes are put back to copies from a clean stop. They confirm each other, but only the fifth has the later
+// write, so they must wait for it however long it takes.
+func TestCopiesWaitForTheLastMember(t *testing.T) {
+	testlong.Slow(t)
+	c := rig.NewCluster(t, 5, true, nil)
+	c.AwaitUUID()
+	var originals, copies []engine.Config
+	for id := wire.NodeID(1); id <= 4; id++ {
+		originals = append(originals, c.Halt(id))
+		copies = append(copies, copied(c, originals[id-1]))
+	}
+	if home, _ := os.ReadFile(filepath.Join(copies[0].Dir, rig.HomeFile)); len(home) == 0 {
+		t.Skip("the file system does not record when a file was created")
+	}
+	for _, cfg := range originals {
+		resume(c, cfg)
+	}
+	c.Propose("later")
+	c.Equal(1)
+	for id := wire.NodeID(1); id <= 5; id++ {
+		c.Halt(id)
+	}
+	for _, cfg := range copies {
+		resume(c, cfg)
+	}
+	cfg := rig.ConfigOf(c.Nodes[1])
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Duration(cfg.ElectionTicks)*cfg.Tick)
+	defer cancel()
+	if _, err := c.Nodes[1].Group(1).Do(ctx, []byte("instead")); err == nil {
+		t.Fatal("the copies take writes without the node that has the later one")
+	}
+
+	for _, cfg := range copies { // the operator gives the write up
+		c.Halt(cfg.Node)
+		c.Must(os.Remove(filepath.Join(cfg.Dir, rig.HomeFile)))
+		resume(c, cfg)
+	}
+	c.Propose("instead")
+}
+
+// No peer can tell a sole voter that its copy is outdated, so it must not start until the operator has confirmed the copy.
+func TestSoleVoterRefusesCopy(t *testing.T) {
+	c := rig.NewCluster(t, 1, true, nil)
+	c.AwaitUUID()
+	c.Propose("a")
+	cfg := copied(c, c.Halt(1))
+	home := filepath.Join(cfg.Dir, rig.HomeFile)
+	if text, _ := os.ReadFile(home); len(text) == 0 {
+		t.Skip("the file system does not record when a file was created")
+	}
+	for _, cfg.Unattended = range []bool{false, true, true} {
+		n, err := engine.Open(cfg)
+		if err == nil {
+			n.Close()
+		}
+		if err == nil || !strings.Contains(err.Error(), home) {
+			t.Fatalf("got %v, want an error that names %s", err, home)
+		}
+	}
+	c.Must(os.Remove(home))
+	resume(c, cfg)
+	c.Propose("b")
 }
 
 // TestRemovedNodeIsTold checks that a removed node learns of its removal when it restarts, even though no member dials
