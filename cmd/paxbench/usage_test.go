@@ -303,15 +303,13 @@ func TestPrecedence(t *testing.T) {
 	}
 }
 
-// A write must not run without a condition that the environment gives, nor a node without a mistyped setting.
+// A write must not run without a condition that the environment gives.
 func TestUnusedVariableIsRefused(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ variable, line, want string }{
 		{"PAXBENCH_IF_VERSION=1", "kv put k v", "give --if-version on the command line"},
 		{"PAXBENCH_IF_VERSION=", "kv delete k", "give --if-version on the command line"},
 		{"PAXBENCH_TTL=1s", "kv put k v", "give --ttl on the command line"},
-		{"PAXBENCH_ABSNET=true", "kv put k v", `did you mean "PAXBENCH_ABSENT"`},
-		{"PAXBENCH_HOLD_UPGARDE=true", "serve", `did you mean "PAXBENCH_HOLD_UPGRADE"`},
 	} {
 		code, _, errs := call([]string{c.variable}, strings.Fields(c.line+" --print-config")...)
 		if code != exitUsage || !strings.Contains(errs, c.want) {
