@@ -162,6 +162,7 @@ func Open(c Config, host Host) (*Controller, error) {
 	c.HashInterval = cmp.Or(c.HashInterval, hashInterval)
 	a := &Controller{c: c, host: host, opened: host.Now()}
 	a.schedule.start(a.opened)
+	a.file.writing = make(chan struct{}, 1)
 	if c.RunID == 0 {
 		a.exchange = identity.NewExchange(c.Node, c.FS, c.Descriptor)
 		return a, nil

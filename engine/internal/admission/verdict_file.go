@@ -3,7 +3,6 @@ package admission
 import (
 	"fmt"
 	"path/filepath"
-	"sync"
 
 	"go.uber.org/atomic"
 
@@ -22,9 +21,11 @@ type verdictFile struct {
 	urgent   atomic.Bool // a divergence has begun since the last attempt to write it
 	saveAt   int64       // by Host.Now; only Step uses it
 
-	mu     sync.Mutex // is held while the file is written
-	failed bool       // the last write has failed
-	closed bool       // the directory may belong to another process
+	// writing holds a token while the file is written, and guards the fields below. Waiting for a mutex would stop the clock of
+	// testing/synctest, on which a slow disk depends.
+	writing chan struct{}
+	failed  bool // the last write has failed
+	closed  bool // the directory may belong to another process
 }
 
 // LoadVerdicts resumes the divergences of the last run, and tells each group which hash its replay must reach. chosen holds
@@ -70,8 +71,8 @@ func (a *Controller) saveVerdictsIfDue(now int64) {
 // saveVerdicts writes the file if it is outdated. After an error, the earlier content still holds, and Step tries again.
 func (a *Controller) saveVerdicts() {
 	f := &a.file
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.writing <- struct{}{}
+	defer func() { <-f.writing }()
 	if f.closed || !f.outdated.Swap(false) {
 		return
 	}
@@ -100,7 +101,7 @@ func (a *Controller) saveVerdicts() {
 // closeVerdicts saves the verdicts for the last time.
 func (a *Controller) closeVerdicts() {
 	a.saveVerdicts()
-	a.file.mu.Lock()
-	defer a.file.mu.Unlock()
+	a.file.writing <- struct{}{}
 	a.file.closed = true
+	<-a.file.writing
 }

@@ -19,12 +19,12 @@ import (
 
 // drops is an applier's state for that rule.
 type drops struct {
-	first   atomic.Pointer[drop] // nil if nothing was dropped
-	matched aligned.Uint64       // the last slot at which a peer had the same hash
-	exempt  atomic.Bool          // the last batch with commands had the pendingMark, or the state is a backup's
-	marked  wire.Slot            // the last slot that had it
+	first           atomic.Pointer[drop] // nil if nothing was dropped
+	matched         aligned.Uint64       // the last slot at which a peer had the same hash
+	withoutOldBuild atomic.Bool          // the last batch with commands had the pendingMark, or the state is a backup's
+	marked          wire.Slot            // the last slot that had it
 
-	strictFrom aligned.Uint64 // the slot at which exempt last ended
+	strictFrom aligned.Uint64 // the slot at which withoutOldBuild last ended
 
 	leftInFlight wire.Slot   // see LeftInFlight
 	leftover     atomic.Bool // the last batch with commands was in such a slot
@@ -32,10 +32,10 @@ type drops struct {
 
 // executed follows each batch with commands.
 func (d *drops) executed(slot wire.Slot) {
-	if d.exempt.Load() {
+	if d.withoutOldBuild.Load() {
 		d.strictFrom.Store(uint64(slot))
 	}
-	d.exempt.Store(slot == d.marked)
+	d.withoutOldBuild.Store(slot == d.marked)
 	d.leftover.Store(slot <= d.leftInFlight)
 }
 
@@ -76,8 +76,8 @@ func (t *Typed) Dropped() upkeep.Drop {
 
 // Matched notes that a peer had the same state at a slot. Calls must not overlap.
 func (t *Typed) Matched(slot wire.Slot) {
-	// Exempt replicas send their hashes although nothing has confirmed them.
-	if d := &t.drops; !d.exempt.Load() && uint64(slot) >= d.strictFrom.Load() {
+	// Without an old build, replicas send their hashes although nothing has confirmed them.
+	if d := &t.drops; !d.withoutOldBuild.Load() && uint64(slot) >= d.strictFrom.Load() {
 		d.matched.Store(max(d.matched.Load(), uint64(slot)))
 	}
 }
@@ -107,7 +107,7 @@ func (t *Typed) executed(slot wire.Slot) error {
 		return nil
 	}
 	t.drops.executed(slot)
-	if !t.drops.exempt.Load() {
+	if !t.drops.withoutOldBuild.Load() {
 		return nil
 	}
 	if d := t.sm.Dropped(false); d.Migrates && d.Field != "" && !t.drops.confirmed() && !t.rising() {

@@ -42,7 +42,7 @@ func (a *Applier) NextStamp() Stamp {
 	}
 	if version := a.Version(); s.Version <= version && version < a.c.Version {
 		s.early = a.c.Upgrade.HoldsCommands()
-		if a.Typed.HasSchema() && a.c.Upgrade.RunsWithoutOldBuild(a.Typed.drops.exempt.Load()) && !a.Typed.Unconfirmed() {
+		if a.Typed.HasSchema() && a.c.Upgrade.RunsWithoutOldBuild(a.Typed.drops.withoutOldBuild.Load()) && !a.Typed.Unconfirmed() {
 			s.Levels = level.Levels{Level: feature.Schemas, Version: version}
 			s.marked = true
 		}

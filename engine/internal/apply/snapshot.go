@@ -52,7 +52,7 @@ func (a *Applier) Load(f *snapshot.File) (paxos.Memberships, error) {
 	err := a.restore(f)
 	a.shared.installed.Store(0)
 	if a.Typed.sm != nil {
-		a.Typed.drops.exempt.Store(a.BackupSlot() != 0)
+		a.Typed.drops.withoutOldBuild.Store(a.BackupSlot() != 0)
 	}
 	return a.members, err
 }
