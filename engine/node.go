@@ -107,7 +107,6 @@ type Node struct {
 //   - damaged: *wal.CorruptError or *MissingError
 //   - a second cluster in the place of an existing cluster's member: ErrSecondCluster
 //   - known to hold other values than the cluster has chosen, or another state than a majority: ErrDiverged
-//   - a copy in which this node is the only voter, until the file home is removed from it
 //   - left incomplete by an interrupted [Refounding.Write]
 //
 // With a state machine from package typed, Open also executes the log, and fails if the build does not fit the data.

@@ -3,11 +3,9 @@ package engine
 import (
 	"cmp"
 	"fmt"
-	"path/filepath"
 	"slices"
 
 	"github.com/paxbench/paxbench/engine/internal/addrbook"
-	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/join"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -121,12 +119,9 @@ func (n *Node) savePeers() {
 	}
 }
 
-// checkOwnCluster refuses the directory of a single-node cluster if it is a copy, or if JoinVia leads to another cluster.
-// The node would then seem to have joined, but serve its own data.
+// checkOwnCluster refuses the directory of a single-node cluster if JoinVia leads to another cluster. The node would seem
+// to have joined, but serve its own data.
 func (n *Node) checkOwnCluster(members paxos.Memberships) error {
-	if err := n.checkSoleCopy(members); err != nil {
-		return err
-	}
 	c := &n.c
 	if len(c.JoinVia) == 0 || c.Join || len(members[len(members)-1].Members) > 1 {
 		return nil
@@ -140,17 +135,4 @@ func (n *Node) checkOwnCluster(members paxos.Memberships) error {
 			"UUID %s: to join that one, start on an empty directory; to keep this one, stop the other's nodes", c.Dir, uuid)
 	}
 	return nil
-}
-
-// checkSoleCopy refuses a copied directory in which this node is the only voter. No peer could tell it that the copy is
-// outdated, so it would serve old values, repeat versions and lock tokens, or run beside a cluster that has since grown.
-// The simulator is exempt, so that it also tests the peers' fence against such a node.
-func (n *Node) checkSoleCopy(members paxos.Memberships) error {
-	view := identity.View{Members: members[len(members)-1]}
-	if !view.Alone(n.c.Node) || !n.admission.Copied() || n.driver != nil {
-		return nil
-	}
-	return fmt.Errorf("engine: %s is a copy of a data directory, and no other voter can confirm that it is up to date: if "+
-		"node %d has not run since the copy was made, remove the file %s; otherwise use the original, or recover a new "+
-		"cluster from the copy ('paxbench refound', engine.Refounding)", n.c.Dir, n.c.Node, filepath.Join(n.c.Dir, homeFile))
 }

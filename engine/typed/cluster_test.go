@@ -202,9 +202,6 @@ func (c *cluster) crash(id wire.NodeID) {
 	synctest.Wait()
 	image := filepath.Join(c.Dir, "image")
 	check(c.t, os.CopyFS(image, os.DirFS(c.dirOf(id))))
-	if len(c.Members) == 1 { // a sole voter refuses a copy
-		check(c.t, os.RemoveAll(filepath.Join(image, "home")))
-	}
 	c.wipe(id)
 	check(c.t, os.Rename(image, c.dirOf(id)))
 }

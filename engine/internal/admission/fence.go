@@ -61,9 +61,9 @@ func (a *Controller) alone() bool {
 }
 
 // ListensFirst reports whether the node should delay serving, because its belief that it is the only voter may be
-// wrong. That is the case if it bootstrapped automatically on an empty directory.
+// wrong. That is the case if it bootstrapped automatically on an empty directory, or if its directory is a copy.
 func (a *Controller) ListensFirst() bool {
-	return a.registry != nil && a.alone() && a.automatic()
+	return a.registry != nil && a.alone() && (a.automatic() || a.Copied())
 }
 
 // StartsAlone returns Config.StartsAlone.

@@ -53,6 +53,9 @@ func TestWhoListensFirst(t *testing.T) {
 			t.Errorf("%+v: listens first: %v", c, !c.listens)
 		}
 	}
+	if !onCopy(t, 1).ListensFirst() {
+		t.Error("a sole voter on a copy serves at once")
+	}
 }
 
 // TestWarningWhenGrown checks that a node that would bootstrap a second cluster says so, once, when it gets a peer.

@@ -92,7 +92,6 @@ func TestSecondClusterStops(t *testing.T) {
 	c.AwaitUUID()
 	cfg := c.Halt(1)
 	older := copied(c, cfg)
-	c.Must(os.Remove(filepath.Join(older.Dir, rig.HomeFile))) // a volume's snapshot does not look like a copy
 	resume(c, cfg)
 	c.Must(c.Add(2))
 	c.Must(c.Add(3))
@@ -302,30 +301,6 @@ func TestCopiesWaitForTheLastMember(t *testing.T) {
 		resume(c, cfg)
 	}
 	c.Propose("instead")
-}
-
-// No peer can tell a sole voter that its copy is outdated, so it must not start until the operator has confirmed the copy.
-func TestSoleVoterRefusesCopy(t *testing.T) {
-	c := rig.NewCluster(t, 1, true, nil)
-	c.AwaitUUID()
-	c.Propose("a")
-	cfg := copied(c, c.Halt(1))
-	home := filepath.Join(cfg.Dir, rig.HomeFile)
-	if text, _ := os.ReadFile(home); len(text) == 0 {
-		t.Skip("the file system does not record when a file was created")
-	}
-	for _, cfg.Unattended = range []bool{false, true, true} {
-		n, err := engine.Open(cfg)
-		if err == nil {
-			n.Close()
-		}
-		if err == nil || !strings.Contains(err.Error(), home) {
-			t.Fatalf("got %v, want an error that names %s", err, home)
-		}
-	}
-	c.Must(os.Remove(home))
-	resume(c, cfg)
-	c.Propose("b")
 }
 
 // TestRemovedNodeIsTold checks that a removed node learns of its removal when it restarts, even though no member dials
