@@ -25,6 +25,7 @@ type balancing struct {
 	relapses int // consecutive times that it has lost leadership soon after it was named
 
 	displaced     wire.NodeID // see SetDisplaced
+	suspended     bool        // see SuspendBalancing
 	quiescedTicks uint64      // ticks skipped while quiescent (see Rested); the balancing timers include them
 }
 
@@ -67,6 +68,9 @@ func (e *election) balanceTarget() wire.NodeID {
 
 // SetDisplaced names the peer that led until it became slow and should lead again, or 0 if there is none.
 func (r controls) SetDisplaced(n wire.NodeID) { r.election.balancing.displaced = n }
+
+// SuspendBalancing sets whether a leader stays although the balanceTarget could take over.
+func (r controls) SuspendBalancing(on bool) { r.election.balancing.suspended = on }
 
 // preferredLeader returns the node that should lead this group, or 0 if there is no preference.
 func (ms *membership) preferredLeader() wire.NodeID {
@@ -116,9 +120,9 @@ func (l *leader) balanceTick() {
 	switch now := l.election.elapsed(); {
 	case !ready && !degraded:
 		l.balanceDue = 0
-	case l.balanceDue == 0 || degraded:
-		// The wait is random so that groups do not all transfer at once. It keeps starting over for a degraded node,
-		// because a group without a wait would not quiesce.
+	case l.balanceDue == 0 || degraded || l.election.balancing.suspended:
+		// The wait is random so that groups do not all transfer at once. It keeps starting over for a degraded node and
+		// while balancing is suspended, because a group without a wait would not quiesce.
 		doublings := min(max(l.election.balancing.relapses-1, 0), balanceDoublings)
 		wait := uint64(balanceElections*l.c.ElectionTicks) << doublings
 		l.balanceDue = now + wait + l.rng.below(wait)

@@ -169,6 +169,7 @@ const SnapshotRetryTicks = 50
 // coreControls has the methods of the core that are not part of its public API.
 type coreControls interface {
 	SetDisplaced(wire.NodeID)
+	SuspendBalancing(bool)
 	SetDialState(wire.NodeID, dial.State)
 	HasLeader() bool
 	HoldStartupCheck()

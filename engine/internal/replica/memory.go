@@ -94,9 +94,10 @@ func (l *Loop) usesReserve(m *wire.Message) bool {
 	return true
 }
 
-// limitCore tells the core how much more data this node could take.
+// limitCore tells the core how much more data this node could take, and whether it may balance the leadership.
 func (l *Loop) limitCore() {
 	l.core.Crowded(l.SyncBacklog() > l.c.SyncBacklog/2 || l.ApplyBacklog() > l.c.ApplyBacklog/2)
+	l.controls.SuspendBalancing(l.applier.Hashes.Divergence() != nil) // the operator chooses the leader, whose state is copied
 	ahead := min(l.memory.votes.Allowance(), 2*max(l.applyRoom(), 0)) // once chosen, a value cannot be refused
 	// A value that is dropped is sent again only after a timeout. So all groups together ask for no more than will fit
 	// beside the new values that arrive meanwhile.

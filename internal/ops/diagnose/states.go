@@ -83,16 +83,16 @@ func (s *Status) minorityRemedy(odd wire.NodeID, majority []wire.NodeID) string 
 func (s *Status) noMajorityRemedy() string {
 	const (
 		decide  = "No majority agrees, so decide which node's state is right. "
-		refound = "stop all nodes, and create a new cluster from that node's directory: paxbench refound --from DIR"
+		refound = "stop all nodes, and create a new cluster from that node's directory: paxbench refound --from DIR --to NEWDIR"
 	)
 	discard := s.remedy(remedy.Case{Cause: remedy.WrongData, Situation: s.situation(s.Leader)})
 	sparesOne := len(s.Members) > s.needed()
 	if !s.leaderSupplies() || !sparesOne || !discard.Has(remedy.StartEmpty) {
 		return decide + "Then " + refound
 	}
-	return decide + fmt.Sprintf("Let that node lead%s:\n%s\nThen take one node that differs from it: %s. Check again "+
+	return decide + fmt.Sprintf("Let that node lead each such group:\n%s\nThen take one node that differs from it: %s. Check again "+
 		"before you take the next.\nOnly if an emptied node still differs from the right node, %s",
-		s.keepLeading(), s.transferCommand("NODE"), advice(discard), refound)
+		s.transferCommand("NODE"), advice(discard), refound)
 }
 
 // leaderSupplies reports whether there is a leader from which an empty node gets its data.

@@ -250,6 +250,27 @@ func TestNoMajorityRefuses(t *testing.T) {
 	})
 }
 
+// The leader that the operator has chosen must stay, or an emptied node would copy another state in some groups.
+func TestDivergenceSuspendsPreferredLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newMixedCluster(t, false, resultsOnly, 0, 1, 2)
+		base := c.Config
+		c.Config = func(config *engine.Config) {
+			base(config)
+			config.Prefer = 3
+		}
+		c.StopAll()
+		c.StartAll()
+		c.Propose("new")
+		time.Sleep(6 * time.Second)
+		c.lead(1)
+		time.Sleep(time.Minute)
+		if leader := rig.ID(c.Leader()); leader != 1 {
+			t.Fatalf("node %d leads", leader)
+		}
+	})
+}
+
 // A node that has been down must not break a tie by installing the snapshot of whichever side leads.
 func TestLaggingNodeBreaksNoTie(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
