@@ -1,13 +1,17 @@
 package main
 
 import (
+	"errors"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/wire"
 )
 
 // A node must not open the store to the network without TLS, however its address is spelled, and a refusal must not use up
@@ -78,4 +82,22 @@ func TestServeRefusesTmpfs(t *testing.T) {
 		}
 	}
 	startServer(t, serveArgs(1, memory, peers, "--fsync", "never", "--bootstrap")...).end(t)
+}
+
+// serve must not take over the directory of a program that embeds the engine, and answer that program's commands.
+func TestServeRefusesEmbeddedDirectory(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	addr := freeAddrs(t, 1)[0]
+	node, err := engine.Open(engine.Config{Node: 1, Cluster: 7, Members: map[wire.NodeID]string{1: addr}, Dir: dir,
+		Bootstrap: true, Logger: slog.New(slog.DiscardHandler),
+		NewStateMachine: func(wire.GroupID) engine.StateMachine {
+			return engine.Simple{Do: func(cmd []byte) []byte { return cmd }}
+		}})
+	noError(t, err)
+	_, err = node.Group(1).Do(t.Context(), []byte("x"))
+	noError(t, errors.Join(err, node.Close()))
+	if code, _, errs := spawn(t, serveArgs(1, dir, "1="+addr)...); code == exitOK || !strings.Contains(errs, "embeds the engine") {
+		t.Errorf("exit %d\n%s", code, errs)
+	}
 }

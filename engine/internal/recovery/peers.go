@@ -46,6 +46,7 @@ func ReadRecorded(dir string, cluster wire.ClusterID, node wire.NodeID) (r recor
 	r.Level = stored.Level
 	r.Quorums = stored.Descriptor[identity.Quorums]
 	r.StateMachine = stored.Descriptor[identity.StateMachine]
+	r.Unnamed = r.StateMachine == "" && stored.Descriptor[identity.Mode] != ""
 	r.Lease, _ = time.ParseDuration(stored.Descriptor[identity.Lease])
 	if logged, ok := c.Logged(); ok {
 		r.Groups = logged.Groups

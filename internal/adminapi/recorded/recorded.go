@@ -15,6 +15,7 @@ type Settings struct {
 	Lease        time.Duration
 	Level        int
 
+	Unnamed      bool // a program without a StateMachineName has run on the directory
 	JustRestored bool // the directory was restored, and its cluster has yet to run with all members
 }
 

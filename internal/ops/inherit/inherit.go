@@ -58,6 +58,11 @@ func Begin(c nodeconfig.NodeConfig, alone bool, flags Flags, log *slog.Logger) (
 			s.defaults[name] = flags.Get(name)
 		}
 	}
+	r, used := recorded.Read(c.Dir, c.Cluster, c.Node)
+	if r.Unnamed {
+		return nil, fmt.Errorf("%s belongs to a program that embeds the engine, whose commands serve would execute wrongly: "+
+			"start that program instead. If it runs the key-value store, start it once with Config.StateMachineName \"kv\"", c.Dir)
+	}
 	saved, err := load(c.Dir)
 	if !c.Join && err != nil && errors.As(err, new(*fs.PathError)) {
 		err = nil // the engine has better advice for a directory that cannot be read
@@ -68,7 +73,6 @@ func Begin(c nodeconfig.NodeConfig, alone bool, flags Flags, log *slog.Logger) (
 	if !c.Join && saved == nil {
 		return s, s.adopt(nil, nil)
 	}
-	r, used := recorded.Read(c.Dir, c.Cluster, c.Node)
 	if used {
 		s.recorded = dictated(r, c.Dir)
 	}
