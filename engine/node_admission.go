@@ -47,7 +47,7 @@ func (n *Node) openAdmission(descriptor *identity.Agreement, startsAlone bool) (
 		Quorums: c.Quorums, SpelledQuorums: c.spelledQuorums, RecoveryQuorum: min(pc.HealQuorum(), len(pc.Nodes)-1),
 		RunID: n.runID(), Descriptor: descriptor, FS: c.dirFS(), Dir: c.Dir, Log: n.log,
 		CannotRecover: !c.Join && remedy.NeedsAll(len(pc.Nodes), pc.HealQuorum()),
-		AutoBootstrap: c.fromCommand().AutoBootstrap, AuxiliaryNodes: c.Auxiliary,
+		AutoBootstrap: c.fromCommand().AutoBootstrap, AuxiliaryNodes: c.Auxiliary, Audited: c.fromCommand().Benchmark,
 	}
 	if _, ok := c.FS.(identity.CopyDetector); ok || c.FS == nil {
 		ac.Home = filepath.Join(c.Dir, homeFile)

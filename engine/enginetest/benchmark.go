@@ -78,6 +78,13 @@ func startBenchmark(b *testing.B, nodes int, configure func(*engine.Config)) (le
 		last = config
 		return engine.Open(config)
 	})
+	b.Cleanup(func() {
+		for id, n := range c.Nodes {
+			if err := n.Err(); err != nil {
+				b.Errorf("enginetest: node %d has stopped, so the figures are void: %v", id, err)
+			}
+		}
+	})
 	if d, err := disk.DiskOf(last.Dir); err == nil && last.Fsync.Mode != wal.Never && last.FS == nil {
 		if err := d.CheckDurable(); err != nil {
 			b.Fatalf("enginetest: %v, so the figures would be too good: set TMPDIR to a directory on a disk, or "+

@@ -15,6 +15,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
@@ -59,6 +60,9 @@ func (r *Subject) readBack(ctx context.Context) error {
 	over()
 	statuses := r.settledStatuses(ctx, why)
 	v.diverged = append(v.diverged, divergedGroups(statuses)...)
+	if slices.Contains(why, client.ErrDiverged) {
+		v.diverged = append(v.diverged, "the nodes refuse reads, because no majority has the same state: run 'paxbench status'")
+	}
 	v.uncompared = uncomparedHashes(statuses)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -144,6 +148,9 @@ func (r *Subject) readReplica(ctx context.Context, i int, slots []wire.Slot, sin
 		return nil, err
 	}
 	f, err := r.auditState(ctx, i, tally)
+	if errors.Is(err, client.ErrDiverged) {
+		return nil, client.ErrDiverged
+	}
 	if err != nil {
 		return nil, fmt.Errorf("connection lost during the read-back: %s", admin.Why(err))
 	}

@@ -14,7 +14,8 @@
 //	step.go        the periodic work
 //
 // Package identity makes and stores the decisions of a handshake. The Controller supplies its inputs and carries out its
-// actions. Step starts no goroutine and uses its Host's clock, so the simulator runs the same code as a real node.
+// actions. Step uses its Host's clock, and starts no goroutine in a simulation, so the simulator runs the same code as a
+// real node.
 package admission
 
 import (
@@ -105,6 +106,7 @@ type Config struct {
 	Auxiliary                   bool
 	AuxiliaryNodes              []wire.NodeID
 	Simulated                   bool
+	Audited                     bool          // a benchmark reports a divergence, so the node goes on serving
 	HashInterval                time.Duration // the default is 5 s
 
 	Quorums        paxos.Quorums

@@ -74,13 +74,16 @@ func (a *Controller) judge(g *group, voters []wire.NodeID, differs wire.Slot) *m
 	}
 	own, m, decided := g.hashes.lastMajority(a.c.Node, voters)
 	decided = decided && own.Slot >= v.agreed
+	if decided && own.Hash == m.Hash {
+		a.agree(g, own)
+	}
+	if a.c.Audited {
+		return nil
+	}
 	if decided && own.Hash != m.Hash {
 		v.outvoted = true
 		a.beginDivergence(g, own.Slot)
 		return &m
-	}
-	if decided {
-		a.agree(g, own)
 	}
 	if differs > v.agreed {
 		a.beginDivergence(g, differs)

@@ -21,8 +21,7 @@ type verdictFile struct {
 	urgent   atomic.Bool // a divergence has begun since the last attempt to write it
 	saveAt   int64       // by Host.Now; only Step uses it
 
-	// writing holds a token while the file is written, and guards the fields below. Waiting for a mutex would stop the clock of
-	// testing/synctest, on which a slow disk depends.
+	// writing holds a token while the file is written, and guards the fields below.
 	writing chan struct{}
 	failed  bool // the last write has failed
 	closed  bool // the directory may belong to another process
@@ -37,7 +36,7 @@ func (a *Controller) LoadVerdicts(chosen []wire.Slot) error {
 	} else if err != nil {
 		a.c.Log.Warn("only the peers can check this start's replay", "err", err)
 	}
-	if a.c.Bootstrap { // a file is from an earlier log
+	if a.c.Bootstrap || a.c.Audited { // the file is from an earlier log, or the audit compares the states across a restart
 		a.file.outdated.Store(len(all) > 0)
 		return nil
 	}
@@ -59,19 +58,36 @@ func (a *Controller) LoadVerdicts(chosen []wire.Slot) error {
 	return nil
 }
 
-// saveVerdictsIfDue saves a divergence at once, and confirmations at intervals.
+// saveVerdictsIfDue saves a divergence at once, and confirmations at intervals. It does not wait for the disk, which may hang.
 func (a *Controller) saveVerdictsIfDue(now int64) {
 	f := &a.file
-	if f.outdated.Load() && (f.urgent.Swap(false) || now >= f.saveAt) {
-		f.saveAt = now + int64(a.c.HashInterval)/savesPerRound
-		a.saveVerdicts()
+	due := f.outdated.Load() && (f.urgent.Load() || now >= f.saveAt)
+	if !due {
+		return
+	}
+	select {
+	case f.writing <- struct{}{}:
+	default:
+		return
+	}
+	f.urgent.Store(false)
+	f.saveAt = now + int64(a.c.HashInterval)/savesPerRound
+	if a.c.Simulated {
+		a.writeVerdicts()
+	} else {
+		go a.writeVerdicts()
 	}
 }
 
-// saveVerdicts writes the file if it is outdated. After an error, the earlier content still holds, and Step tries again.
 func (a *Controller) saveVerdicts() {
+	a.file.writing <- struct{}{}
+	a.writeVerdicts()
+}
+
+// writeVerdicts writes the file if it is outdated, and returns the caller's token. After an error, the earlier content still
+// holds, and Step tries again.
+func (a *Controller) writeVerdicts() {
 	f := &a.file
-	f.writing <- struct{}{}
 	defer func() { <-f.writing }()
 	if f.closed || !f.outdated.Swap(false) {
 		return

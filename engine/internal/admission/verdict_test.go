@@ -83,9 +83,18 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
+// A benchmark's node must survive until the audit, which would otherwise report a crash instead of a violation.
+func TestAuditedNodeGoesOn(t *testing.T) {
+	f := newFixture(t, 3, Config{Audited: true})
+	for i, states := range []string{"aa", "ab", "ab"} {
+		f.report(wire.NodeID(i+1), states)
+	}
+	f.expectOutcome("serves")
+}
+
 // A restart must not end a divergence, and neither must an agreement from before it.
 func TestDivergenceLastsUntilMajorityAgrees(t *testing.T) {
-	f := newFixture(t, 3, Config{Descriptor: atLevel(feature.Highest)})
+	f := newFixture(t, 3, Config{Descriptor: atLevel(feature.Highest), Simulated: true})
 	f.report(1, "aa")
 	f.report(2, "ab")
 	f.run(time.Second)

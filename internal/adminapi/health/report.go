@@ -81,7 +81,8 @@ type Command struct {
 	Start         Start
 
 	// Benchmark turns off the watch over memory and disk space. It would change the settings that the record names, and its
-	// commands would fail the audit. It also lifts the refusals of plain text and of a data directory in memory.
+	// commands would fail the audit. It also lifts the refusals of plain text and of a data directory in memory, and leaves
+	// differing replicas to the audit.
 	Benchmark bool
 
 	NewObserver func() Observer // set only in a benchmark's node, which does not run serve
