@@ -54,8 +54,9 @@ func (n *Node) checkMarkers() error {
 // outvotedError explains why a node stops or does not start, and what its operator can do.
 func (n *Node) outvotedError(why string, s remedy.Situation) error {
 	err := fmt.Errorf("engine: %w, and this node is outvoted: %s. Its data is kept, because the majority may be wrong. If this "+
-		"node's state is the right one, stop all nodes, and run 'paxbench refound --from %s'. If its build was faulty, run the "+
-		"right one, and remove %s: the node then replays its log since its last snapshot or commit, and compares its state "+
-		"again. Otherwise discard this node's state:", ErrDiverged, why, n.c.Dir, filepath.Join(n.c.Dir, recovery.OutvotedFile))
+		"node's build was faulty, run the right one, and remove %s: the node then replays its log since its last snapshot or "+
+		"commit, and compares its state again. If its state is the right one, stop all nodes, and run 'paxbench refound --from "+
+		"%s --to NEWDIR', which loses every write since this node stopped. Otherwise discard this node's state:",
+		ErrDiverged, why, filepath.Join(n.c.Dir, recovery.OutvotedFile), n.c.Dir)
 	return remedy.For(remedy.Case{Cause: remedy.WrongData, Situation: s}).Wrap(err)
 }

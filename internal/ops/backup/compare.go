@@ -53,9 +53,8 @@ func (t *groupTransfer) soundSources(ctx context.Context, p readPoint) (admin.Co
 	}
 	switch {
 	case best.Sides != nil:
-
-		return nil, fmt.Errorf("%w: the state of %s\n  start the members that are down. If none is, decide which state "+
-			"is right, and create a new cluster from that node's directory ('paxbench refound')", errDiverged,
+		return nil, fmt.Errorf("%w: the state of %s\n  start the members that are down. If none is, 'paxbench status' "+
+			"gives the steps of the repair", errDiverged,
 			units.List(best.Sides, " differs from the state of ", admin.NodeList))
 	case best.Sound == nil:
 		t.warnf("group %d: the state could not be compared with that of a majority", t.group)
