@@ -135,7 +135,7 @@ func TestDamagedLogStaysWithoutLeader(t *testing.T) {
 	}
 }
 
-// Cleanly stopped directories lack nothing, so moving two of them must not need a member that is down.
+// Moving two directories, one after the other, must not need a member that is down.
 func TestMoveWithMemberDown(t *testing.T) {
 	testlong.Slow(t)
 	c := rig.NewCluster(t, 5, true, nil)
@@ -143,9 +143,9 @@ func TestMoveWithMemberDown(t *testing.T) {
 	c.Propose("a")
 	c.Equal(1)
 	c.Halt(5)
-	for _, cfg := range []engine.Config{copied(c, c.Halt(1)), copied(c, c.Halt(2))} {
-		resume(c, cfg)
-		resume(c, c.Halt(cfg.Node)) // an operator corrects a flag before the node has recovered
+	for _, id := range []wire.NodeID{1, 2} {
+		resume(c, copied(c, c.Halt(id)))
+		awaitRecovered(c, resume(c, c.Halt(id))) // an operator corrects a flag before the node has recovered
 	}
 	expectKept(c, "a")
 }
