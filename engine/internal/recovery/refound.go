@@ -143,12 +143,14 @@ func (p *refounding) plan() error {
 			groups[g] = true
 		}
 	}
+	count := 0 // of the groups that exist even without data, because their number decides which one has a key
 	for _, s := range p.dirs {
+		count = max(count, s.groups, groupsOf(s.id.Protocol))
 		p.Fixed = max(p.Fixed, groupsOf(s.id.Protocol))
 		p.StateMachineName = cmp.Or(p.StateMachineName, s.settings[identity.StateMachine])
 	}
-	for g := wire.GroupID(1); len(groups) > 0 || p.Fixed > 1 && int(g) <= p.Fixed; g++ {
-		if !groups[g] && int(g) > p.Fixed {
+	for g := wire.GroupID(1); len(groups) > 0 || count > 1 && int(g) <= count; g++ {
+		if !groups[g] && int(g) > count {
 			return fmt.Errorf("engine: the directories have no data for group %d", g)
 		}
 		delete(groups, g)

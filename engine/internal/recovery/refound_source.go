@@ -30,6 +30,7 @@ type source struct {
 	stored   identity.Saved
 	settings identity.Descriptor
 	version  int    // the state machine version in the descriptor file
+	groups   int    // the number of groups in that file, or 0
 	doubt    string // why this directory may lack votes, judging by its own contents; "" if no reason
 	voted    bool   // the log holds a vote or a learned value
 	states   map[wire.GroupID]*paxos.State
@@ -118,6 +119,7 @@ func (s *source) readSettings(fsys vfs.FS) error {
 	logged := Settings{}.asLogged(s.id)
 	s.settings, s.version = logged.descriptor(), file.Version
 	s.settings[identity.Groups] = strconv.Itoa(groupsOf(s.id.Protocol))
+	s.groups, _ = strconv.Atoi(file.Descriptor[identity.Groups])
 	s.settings.Fill(file.Descriptor, identity.Members, identity.StateMachine, identity.Origin)
 	return err
 }
