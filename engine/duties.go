@@ -18,7 +18,6 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/presort"
 	"github.com/paxbench/paxbench/engine/internal/quorumclock"
 	"github.com/paxbench/paxbench/engine/internal/scrub"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -144,7 +143,7 @@ func (h dutyHost) ReadsSpeed(peer wire.NodeID) bool {
 	return h.connected(peer) && h.n.admission.ReadsSpeed(peer)
 }
 
-func (h dutyHost) SharesClocks() bool { return h.n.admission.Levels().Level >= feature.QuorumTime }
+func (h dutyHost) SharesClocks() bool { return h.n.admission.SharesClocks() }
 
 func (h dutyHost) ReadsClock(peer wire.NodeID) bool {
 	return h.connected(peer) && h.n.admission.ReadsClock(peer)

@@ -51,6 +51,14 @@ type Status struct {
 	// none. While it is set, the node neither votes nor accepts commands.
 	Waiting string `json:"waiting,omitempty"`
 
+	// AwaitsMainNodes is set while a restored cluster with auxiliary nodes waits for all of its main nodes to be up at once.
+	// It executes no command until then.
+	AwaitsMainNodes bool `json:"awaits_main_nodes,omitempty"`
+
+	// BallotAhead is a peer that this node ignores because its ballot is days ahead, or 0. The usual cause is that the peer was
+	// restored with a wrong clock.
+	BallotAhead wire.NodeID `json:"ballot_ahead,omitempty"`
+
 	// Suspect is the reason why this replica is recovering: it may have lost votes, and so does not vote. It is empty
 	// otherwise. Recovery completes when HealQuorum other nodes have responded, and Healing is the number that have
 	// responded so far. Incarnation counts the replica's completed recoveries.
@@ -142,6 +150,8 @@ func (g *Group) statusNow(a *apply.State, busy string) Status {
 		SnapshotError: g.snapshots.Fault(), LogFull: g.loop.LogFull(), SnapshotProgress: g.snapshots.Progress.Load(),
 		SnapshotReceived: g.snapshots.Incoming.Have.Load(), SnapshotExpected: g.snapshots.Incoming.Total.Load(),
 	}
+	s.AwaitsMainNodes = g.loop.AwaitsMainNodes()
+	s.BallotAhead = g.loop.BallotAhead()
 	core := g.node.c.paxos(g.id).WithDefaults()
 	s.FixedMembers = core.Fixed() != ""
 	if configs := g.loop.Members().Configs; len(configs) > 0 {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -11,9 +12,9 @@ import (
 // majority of them have been far ahead and have been corrected; until then, a [Clocked] state machine's time does not
 // advance. It must be called on the leader, and returns ErrNotUpgraded or the errors of [Group.Propose].
 func (g *Group) ResetTime(ctx context.Context) error {
-	now, ok := g.node.time.Now()
+	now, ok := g.node.time.Fresh(ctx)
 	if !ok {
-		return fmt.Errorf("%w: no majority of the voters has told this node its clock yet: try again", ErrBusy)
+		return cmp.Or(ctx.Err(), fmt.Errorf("%w: no majority of the voters has told this node its clock: try again", ErrBusy))
 	}
 	return g.proposeAtLevel(ctx, 1, wire.Directive{Kind: wire.DirectiveTimeReset, Value: uint64(now)})
 }

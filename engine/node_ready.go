@@ -89,6 +89,8 @@ func (n *Node) caughtUp() error {
 			return fmt.Errorf("group %d: this node has been removed", g.id)
 		case s.Suspect != "":
 			return fmt.Errorf("group %d: this node does not vote: %s", g.id, s.Suspect)
+		case s.AwaitsMainNodes:
+			return fmt.Errorf("group %d: a restored cluster with auxiliary nodes needs every main node once: start them all", g.id)
 		case s.Leader == 0:
 			return fmt.Errorf("group %d: no leader is known", g.id)
 		case s.lag() > g.readyLag(s.Applied):

@@ -44,6 +44,9 @@ func (bs *ballots) see(b wire.Ballot) {
 // A restored node's first counter follows the clock, and the nodes of one cluster may be restored weeks apart.
 func (r controls) ExpectCounter(counter uint32) { r.ballots.expected = counter }
 
+// TooHigh reports whether the replica drops a message with the ballot b, because b is too far above all that it knows.
+func (r controls) TooHigh(b wire.Ballot) bool { return r.ballots.tooHigh(b) }
+
 // use notes that this replica has used ballot b.
 func (bs *ballots) use(b wire.Ballot) { bs.counter = max(bs.counter, b.Counter()) }
 

@@ -135,6 +135,7 @@ type Controller struct {
 	registry *identity.Registry
 	exchange *identity.Exchange
 
+	olderClock    atomic.Bool                     // at the last exchange of descriptors, a member had shown a level below feature.QuorumTime
 	exchangeLevel atomic.Int32                    // the level that all members had stored at the last exchange of descriptors
 	confirmed     atomic.Pointer[identity.Levels] // the offer whose read barrier has passed; see confirm
 	votes         votes

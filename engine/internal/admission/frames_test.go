@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -84,5 +85,23 @@ func TestNoSpeedWhileRollbackIsSilent(t *testing.T) {
 	f.receiveDescriptor(2, peer.exchange.Ask(1))
 	if !f.exchange.Answered(2) || f.ReadsSpeed(2) {
 		t.Errorf("answered: %v, reads Speed frames: %v", f.exchange.Answered(2), f.ReadsSpeed(2))
+	}
+}
+
+// Without a handshake, a node must not wait for the clock of a peer that it cannot ask. A silent peer must not make it trust its
+// own clock.
+func TestSharesClocksUnlessPeerIsOlder(t *testing.T) {
+	for _, level := range []int{feature.QuorumTime - 1, feature.QuorumTime} {
+		f := newFixture(t, 2, Config{Descriptor: atLevel(feature.QuorumTime)})
+		peer := newFixture(t, 2, Config{Node: 2, Descriptor: atLevel(level)})
+		f.run(time.Second)
+		if !f.SharesClocks() {
+			t.Error("the node trusts its own clock while its peer is silent")
+		}
+		f.receiveDescriptor(2, peer.exchange.Ask(1))
+		f.run(time.Second)
+		if want := level == feature.QuorumTime; f.SharesClocks() != want || f.ReadsClock(2) != want {
+			t.Errorf("peer at level %d: shares clocks: %v, asks the peer: %v", level, f.SharesClocks(), f.ReadsClock(2))
+		}
 	}
 }

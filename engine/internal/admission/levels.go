@@ -1,6 +1,8 @@
 package admission
 
 import (
+	"slices"
+
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/base/feature"
@@ -74,6 +76,12 @@ func (a *Controller) ReadsClock(peer wire.NodeID) bool {
 	return a.levelWith(peer) >= feature.QuorumTime
 }
 
+// SharesClocks reports whether the members exchange their clocks. Without a handshake, a new node may have stored a higher
+// level than its peers. A silent member does not count as older, or one wrong clock could move the time while it is down.
+func (a *Controller) SharesClocks() bool {
+	return a.Levels().Level >= feature.QuorumTime && !a.olderClock.Load()
+}
+
 // raiseLevels completes a rolling upgrade as far as the members' builds allow, and reports whether nothing is left to do.
 // It needs to know all the members, so it waits until this node is ready and has confirmed them.
 func (a *Controller) raiseLevels() (done bool) {
@@ -115,6 +123,9 @@ func (a *Controller) exchangeDescriptors(limit identity.Levels) {
 		a.confirm(offered)
 	}
 	a.exchangeLevel.Store(int32(a.exchange.Levels(members).Level))
+	a.olderClock.Store(slices.ContainsFunc(members, func(id wire.NodeID) bool {
+		return a.exchange.Answered(id) && !a.ReadsClock(id)
+	}))
 	for _, id := range members {
 		if id != a.c.Node {
 			a.sendDescriptor(id, a.exchange.Ask(id))

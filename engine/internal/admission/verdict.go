@@ -190,4 +190,5 @@ const noMajority = "group %d refuses reads, writes and backups, because no major
 	"(--prefer); (3) stop one node that differs from it or cannot catch up, move its data directory aside, and start it with " +
 	"--start auto (Config.Unattended); (4) once that node votes again, repeat this for the next. Outside mode multi, or " +
 	"without snapshots, stop all nodes instead, and run 'paxbench refound --from DIR' with the right node's directory. " +
+	"The new cluster needs snapshots, so first add them (Save and Load) to a state machine that has none. " +
 	"'paxbench status' shows which nodes differ"

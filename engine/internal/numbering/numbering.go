@@ -8,6 +8,7 @@
 package numbering
 
 import (
+	"fmt"
 	"math"
 	"time"
 
@@ -21,9 +22,13 @@ const (
 	slotsPerSecond  = 1 << 16
 	slotsPerCounter = 1 << 14
 	versionsPerSlot = 1 << 5 // so versions stay below 2^53, which JSON readers hold exactly
-	slotsPerDay     = 24 * 3600 * slotsPerSecond
+	secondsPerDay   = 24 * 3600
+	slotsPerDay     = secondsPerDay * slotsPerSecond
 
-	origin = 1767225600 // the start of 2026, in seconds since 1970
+	origin         = 1767225600 // the start of 2026, in seconds since 1970
+	synctestOrigin = 946684800  // the start of 2000, where the clock of testing/synctest begins
+
+	skew = 60 * slotsPerSecond // how far correct clocks may differ
 
 	// The rest of each range is left for the cluster's own use.
 	slotMax    = wire.SlotMax - 1<<44
@@ -36,14 +41,33 @@ func SlotAt(now time.Time) wire.Slot {
 	return wire.Slot(seconds*slotsPerSecond + int64(now.Nanosecond())*slotsPerSecond/1e9)
 }
 
-// Jump returns the slot after which a cluster continues that is recovered now, from data that reaches the slot last.
-func Jump(now time.Time, last wire.Slot) wire.Slot {
-	slot := SlotAt(now)
-	if slot > last+wire.SlotsAheadMax {
-		return slot
+// CheckClock returns an error if now, a reading of time.Now, is certainly wrong.
+func CheckClock(now time.Time) error {
+	simulated := now == now.Round(0) // only the clock of testing/synctest lacks a monotonic reading
+	if now.Unix() >= origin || simulated {
+		return nil
 	}
-	// Either this clock is behind, or that of an earlier recovery was ahead. The time of day still tells two recoveries apart.
-	return min(last+slotsPerDay+slot%slotsPerDay, wire.SlotMax)
+	return fmt.Errorf("this machine's clock shows %s, which is before this program was built. The new cluster's slots, epochs "+
+		"and versions follow the clock, and could repeat earlier ones: correct the clock and try again", now.Format(time.DateOnly))
+}
+
+// Jump returns the slot after which a cluster continues that is recovered now, from data that reaches the slot last.
+//
+// In each of the three cases, the result advances with the clock at the full rate, so recoveries of the same data stay apart.
+// It falls when the clock catches up with the data.
+func Jump(now time.Time, last wire.Slot) wire.Slot {
+	if now.Unix() < origin { // see CheckClock
+		now = now.Add((origin + secondsPerDay - synctestOrigin) * time.Second)
+	}
+	switch slot := SlotAt(now); {
+	case slot > last+wire.SlotsAheadMax:
+		return slot
+	case slot+skew > last: // the data is from a recovery a moment ago
+		return slot + 2*skew
+	default: // this clock is behind, or that of an earlier recovery was ahead; nothing shows which
+		room := max((wire.SlotMax-last)/2, slotsPerDay) // decades, unless the data is near the end of the range
+		return min(last+slotsPerDay+slot%room, wire.SlotMax)
+	}
 }
 
 // Counter returns the ballot counter that stands for a slot.
@@ -54,7 +78,8 @@ func Version(s wire.Slot) uint64 { return uint64(s) * versionsPerSlot }
 
 // Machine is a state machine that hands out numbers of its own.
 type Machine interface {
-	// Renumber is called at a jump to the slot s. It is like a command.
+	// Renumber is called at a jump to the slot s. It must be deterministic, and repeatable: after a failed
+	// snapshot or a crash, it is called again with the same slot.
 	Renumber(s wire.Slot)
 }
 

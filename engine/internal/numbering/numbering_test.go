@@ -2,6 +2,7 @@ package numbering
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/wire"
@@ -19,4 +20,27 @@ func TestJump(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Recoveries of data that is ahead of the clock must stay apart at every time of day, also under testing/synctest.
+func TestJumpRisesWhileBehindData(t *testing.T) {
+	last := SlotAt(time.Date(2040, 1, 1, 0, 0, 0, 0, time.UTC))
+	for _, year := range []int{2000, 2027} {
+		now := time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
+		for range 100 {
+			later := now.Add(time.Hour)
+			if first, second := Jump(now, last), Jump(later, last); second != first+3600*slotsPerSecond {
+				t.Fatalf("at %v, the jump is to %d, and an hour later to %d", now, first, second)
+			}
+			now = later
+		}
+	}
+}
+
+func TestCheckClockAllowsSynctest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if err := CheckClock(time.Now()); err != nil {
+			t.Error(err)
+		}
+	})
 }

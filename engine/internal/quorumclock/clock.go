@@ -6,6 +6,7 @@
 package quorumclock
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
 	"sync/atomic"
@@ -26,7 +27,7 @@ const (
 
 // Cluster says which builds the members run.
 type Cluster interface {
-	// SharesClocks reports whether the cluster's level has feature.QuorumTime.
+	// SharesClocks reports whether the cluster's level has feature.QuorumTime, and no member is known to lack it.
 	SharesClocks() bool
 	// ReadsClock reports whether a peer can now be sent a Clock frame.
 	ReadsClock(peer wire.NodeID) bool
@@ -57,14 +58,37 @@ func (c *Clock) Need() { c.needed.Store(true) }
 // Now returns the time in nanoseconds since the Unix epoch. ok is false until a majority of the voters have answered.
 // While a member runs a build that cannot answer, the time is this node's own.
 func (c *Clock) Now() (unixNano int64, ok bool) {
-	if !c.cluster.SharesClocks() {
-		return c.n.WallTime(), true
-	}
-	unixNano, ok = c.readings.agreed(c.n.Members().Newest().Members, c.n.ID, c.n.WallTime(), c.n.Now())
+	unixNano, ok = c.agreed(anyAge)
 	if !ok && !c.missed.Swap(true) {
 		await.Offer(c.wake, struct{}{})
 	}
 	return unixNano, ok
+}
+
+// Fresh is like Now, but asks the voters and uses only the answers that arrive after the call. It gives up after askInterval,
+// or when ctx ends.
+func (c *Clock) Fresh(ctx context.Context) (unixNano int64, ok bool) {
+	since := c.n.Now()
+	for range askInterval / retryInterval {
+		if unixNano, ok = c.agreed(since); ok {
+			return unixNano, true
+		}
+		c.askVoters()
+		select {
+		case <-time.After(retryInterval):
+		case <-ctx.Done():
+			return 0, false
+		}
+	}
+	return 0, false
+}
+
+// agreed returns the time by the readings that arrived after since.
+func (c *Clock) agreed(since int64) (unixNano int64, ok bool) {
+	if !c.cluster.SharesClocks() {
+		return c.n.WallTime(), true
+	}
+	return c.readings.agreed(c.n.Members().Newest().Members, c.n.ID, c.n.WallTime(), c.n.Now(), since)
 }
 
 // Run calls Step until the node stops. It returns at once if no state machine needs the time.
@@ -95,10 +119,14 @@ func (c *Clock) Step() time.Duration {
 	c.asked = true
 	c.askedAt = now
 	c.missed.Store(false)
+	c.askVoters()
+	return askInterval
+}
+
+func (c *Clock) askVoters() {
 	for _, m := range c.n.Members().Newest().Members {
 		c.send(m.Node, true)
 	}
-	return askInterval
 }
 
 // The Data of a Clock frame has this layout. A later build may append fields.

@@ -1,8 +1,11 @@
 package quorumclock
 
 import (
+	"maps"
+	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/wire"
@@ -17,8 +20,20 @@ const Tolerance = 250 * time.Millisecond
 // A reading never expires, and advances with this node's monotonic clock. A peer that is down thus still helps to outvote
 // a wrong clock.
 type readings struct {
-	mu      sync.Mutex
-	offsets map[wire.NodeID]int64 // a peer's wall clock, minus this node's monotonic clock
+	mu     sync.Mutex                              // orders the calls of record
+	latest atomic.Pointer[map[wire.NodeID]reading] // replaced, never modified, because every batch reads it
+}
+
+type reading struct {
+	offset int64 // the peer's wall clock, minus this node's monotonic clock
+	at     int64 // when it arrived, by the monotonic clock
+}
+
+func (r *readings) load() map[wire.NodeID]reading {
+	if all := r.latest.Load(); all != nil {
+		return *all
+	}
+	return nil
 }
 
 // record notes that a peer's clock has shown wall, at the latest when the monotonic clock showed now. It reports whether
@@ -26,27 +41,29 @@ type readings struct {
 func (r *readings) record(peer wire.NodeID, wall, now int64) (first bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.offsets == nil {
-		r.offsets = map[wire.NodeID]int64{}
-	}
-	_, known := r.offsets[peer]
-	r.offsets[peer] = wall - now
+	all := map[wire.NodeID]reading{}
+	maps.Copy(all, r.load())
+	_, known := all[peer]
+	all[peer] = reading{offset: wall - now, at: now}
+	r.latest.Store(&all)
 	return !known
 }
 
-// agreed returns the latest time that a majority of the voters' clocks have reached. own is the wall clock of the node
-// self. ok is false if no majority has been heard.
-func (r *readings) agreed(voters []wire.Member, self wire.NodeID, own, now int64) (wall int64, ok bool) {
+// anyAge makes agreed use every reading.
+const anyAge = math.MinInt64
+
+// agreed returns the latest time that a majority of the voters' clocks have reached, by the readings that arrived after since.
+// own is the wall clock of the node self. ok is false if no majority has been heard. It does not allocate.
+func (r *readings) agreed(voters []wire.Member, self wire.NodeID, own, now, since int64) (wall int64, ok bool) {
 	clocks := make([]int64, 0, wire.NodesMax)
-	r.mu.Lock()
+	all := r.load()
 	for _, m := range voters {
 		if m.Node == self {
 			clocks = append(clocks, own)
-		} else if offset, ok := r.offsets[m.Node]; ok {
-			clocks = append(clocks, now+offset)
+		} else if x, ok := all[m.Node]; ok && x.at > since {
+			clocks = append(clocks, now+x.offset)
 		}
 	}
-	r.mu.Unlock()
 	majority := len(voters)/2 + 1
 	if len(clocks) < majority {
 		return 0, false

@@ -35,9 +35,28 @@ func TestAgreed(t *testing.T) {
 			}
 		}
 		r.record(99, origin+int64(year), heardAt) // no voter
-		got, ok := r.agreed(voters, 1, origin+now+int64(test.clocks[0]), now)
+		got, ok := r.agreed(voters, 1, origin+now+int64(test.clocks[0]), now, anyAge)
 		if off := time.Duration(got - origin - now); ok != (test.want != silent) || ok && off != test.want {
 			t.Errorf("clocks %v: the time is off by %v, and known: %v", test.clocks, off, ok)
 		}
+	}
+}
+
+// A corrected clock must not be outvoted by readings from before the correction.
+func TestAgreedSince(t *testing.T) {
+	const ahead, since = 1 << 60, 10
+	voters := []wire.Member{{Node: 1}, {Node: 2}, {Node: 3}}
+	var r readings
+	r.record(2, ahead, since)
+	r.record(3, ahead, since)
+	if wall, ok := r.agreed(voters, 1, 20, 20, since); ok {
+		t.Errorf("old readings give the time %d", wall)
+	}
+	r.record(2, 15, 15)
+	if wall, ok := r.agreed(voters, 1, 20, 20, since); !ok || wall != 20 {
+		t.Errorf("the time is %d, and known: %v", wall, ok)
+	}
+	if n := testing.AllocsPerRun(10, func() { r.agreed(voters, 1, 20, 20, anyAge) }); n != 0 {
+		t.Errorf("%v allocations", n)
 	}
 }

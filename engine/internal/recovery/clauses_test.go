@@ -1180,17 +1180,25 @@ func TestWhereTheVotesBegin(t *testing.T) {
 	}
 }
 
-// TestNewAuxiliaryGetsNoData checks that a restore writes no state to an auxiliary node, which must hold none.
+// TestNewAuxiliaryGetsNoData checks that a restore writes only a promise to an auxiliary node, which must hold no state.
 func TestNewAuxiliaryGetsNoData(t *testing.T) {
-	d, p := newTestDir(t, 3), &refounding{dirs: []*source{sourceWith(t, emptyBatch())}}
+	d, p := newTestDir(t, 3), &refounding{sys: &OS, dirs: []*source{sourceWith(t, emptyBatch())}}
 	d.Auxiliary = []wire.NodeID{1}
 	p.Cluster, p.Node, p.c.Members, p.Groups = 7, 1, d.Members, []api.RefoundedGroup{{Group: 1, Last: 1}}
 	log, err := wal.Open(d.WAL(wal.Config{SegmentBytes: testSegmentBytes, Bootstrap: true}))
 	d.must(err)
 	d.must(errors.Join(p.writeGroups(&d.Settings, log, wire.FoundingMin), log.Close()))
-	if dir := scanDir(d.Settings); len(dir.groups) > 0 || dir.err != nil {
-		t.Errorf("the directory has data of %d groups: %v", len(dir.groups), dir.err)
+	if groups := snapshotGroups(d.SnapshotFS, d.SnapDir()); len(groups) > 0 {
+		t.Errorf("the directory has snapshots of %d groups", len(groups))
 	}
+	_, err = wal.InspectFS(d.DirFS(), d.WALDir(), func(e *wal.Entry) error {
+		r := &e.Record
+		if empty := r.Kind == wire.KindRecPromise && r.Chosen == 0; !empty && r.Kind != wire.KindRecMembers {
+			t.Errorf("the log has a record of kind %v, with the chosen prefix %d", r.Kind, r.Chosen)
+		}
+		return nil
+	})
+	d.must(err)
 }
 
 // TestSpellingOfSettings checks that equal settings are recorded alike. Nodes would otherwise refuse each other, or

@@ -28,12 +28,13 @@ import (
 type System struct {
 	Files  func(dir string) (wal.FS, snapshot.FS) // the file systems that hold a directory; nil for the real ones
 	Random func() uint64
+	Now    func() time.Time               // for numbering.CheckClock; if it is nil, the clock is not checked
 	Jump   func(last wire.Slot) wire.Slot // see numbering.Jump; if it is nil, the slots do not jump
 	Tuning wal.Config                     // for the new log
 }
 
 // OS is the real machine. The simulator has its own System.
-var OS = System{Random: rand.Uint64, Tuning: wal.Config{SegmentBytes: 4 << 20},
+var OS = System{Random: rand.Uint64, Now: time.Now, Tuning: wal.Config{SegmentBytes: 4 << 20},
 	Jump: func(last wire.Slot) wire.Slot { return numbering.Jump(time.Now(), last) }}
 
 // at returns Settings that locate a data directory.
@@ -68,6 +69,9 @@ func (sys *System) newRefounding(c api.RefoundConfig) *refounding {
 // lost. It locks and reads the directories but writes nothing. Call Write on the result to create the cluster, and
 // Close to unlock the directories.
 func (sys *System) PlanRefounding(c api.RefoundConfig) (*api.Refounding, error) {
+	if err := sys.checkClock(); err != nil {
+		return nil, err
+	}
 	p := sys.newRefounding(c)
 	if err := p.read(); err != nil {
 		_ = p.Close()

@@ -12,7 +12,6 @@ import (
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -43,8 +42,7 @@ func (p *refounding) checkOneCluster() error {
 // diverged reports whether the node was outvoted, or was waiting for a majority to confirm its state.
 func (s *source) diverged() bool {
 	_, err := os.Stat(filepath.Join(s.dir, OutvotedFile))
-	groups, _ := ReadConfirmed(vfs.OS(), s.dir) // a damaged file is no evidence
-	return err == nil || slices.ContainsFunc(groups, func(c Confirmed) bool { return c.Diverged != 0 })
+	return err == nil || slices.ContainsFunc(s.confirmed, func(c Confirmed) bool { return c.Diverged != 0 })
 }
 
 func errDifferentClusters(a, b *source, why string) error {

@@ -11,6 +11,17 @@ import (
 
 // This file picks the slots and the ballots at which a refounded or restored cluster begins; see package numbering.
 
+// checkClock returns an error if the clock is too wrong to derive numbers from.
+func (sys *System) checkClock() error {
+	if sys.Now == nil {
+		return nil
+	}
+	if err := numbering.CheckClock(sys.Now()); err != nil {
+		return fmt.Errorf("engine: %w", err)
+	}
+	return nil
+}
+
 // jumpTarget returns the slot after which the new cluster continues in group g, or 0 if its slots do not jump.
 func (p *refounding) jumpTarget(g *api.RefoundedGroup) wire.Slot {
 	if p.sys.Jump == nil {

@@ -36,6 +36,8 @@ type source struct {
 	states   map[wire.GroupID]*paxos.State
 	snaps    map[wire.GroupID]*snapshot.File // the newest snapshot or checkpoint
 
+	confirmed []Confirmed // see ConfirmedFile
+
 	newStore func(wire.GroupID) api.DiskStateMachine // see RefoundConfig.NewStore
 	stores   map[*snapshot.File]api.DiskStateMachine // the open store of each checkpoint in snaps
 
@@ -88,6 +90,7 @@ func (s *source) read(c Settings) error {
 		return fmt.Errorf("engine: %s cannot be read completely: %w", s.dir, err)
 	}
 	s.id = rep.Identity
+	s.confirmed, _ = ReadConfirmed(fsys, s.dir) // a damaged file is no evidence
 	s.stored, err = identity.ReadSaved(fsys, filepath.Join(s.dir, IdentityFile))
 	if errors.Is(err, identity.ErrDamaged) {
 		s.doubt = "its file " + IdentityFile + " is damaged"

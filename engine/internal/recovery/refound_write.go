@@ -82,19 +82,53 @@ func (p *refounding) writeDir(c *Settings) error {
 	if !p.alone() {
 		return c.writeOrigin(p.origin(), p.StateMachineName)
 	}
+	if err := p.copyConfirmed(c); err != nil {
+		return err
+	}
 	// Record the new UUID as the origin too. That tells nodes of f9f75f0a to ignore the older UUIDs in the log.
 	return errors.Join(c.writeOrigin(uuid, p.StateMachineName),
 		identity.Create(c.DirFS(), filepath.Join(c.Dir, IdentityFile), uuid, p.sys.Random()|1))
 }
 
+// copyConfirmed keeps each group's latest confirmed hash that the new log leads to, so that the first start refuses a build
+// that computes another state. The check is skipped if writeLog has replaced a recent value by a no-op, because the log checksum
+// then differs.
+func (p *refounding) copyConfirmed(c *Settings) error {
+	var kept []Confirmed
+	for _, g := range p.Groups {
+		latest := Confirmed{Slot: g.Snapshot}
+		for _, s := range p.dirs {
+			for _, x := range s.confirmed {
+				if x.Group == g.Group && x.Slot > latest.Slot && x.Slot <= g.Last {
+					latest = x
+				}
+			}
+		}
+		if latest.Slot > g.Snapshot {
+			latest.Diverged = 0 // the operator has chosen this state
+			kept = append(kept, latest)
+		}
+	}
+	if len(kept) == 0 {
+		return nil
+	}
+	return WriteConfirmed(c.DirFS(), c.Dir, kept)
+}
+
 // writeGroups writes each group's snapshot and log. It writes uuid only for a single-node cluster. A larger cluster
 // chooses its UUID when it bootstraps (see PlanRestore).
 func (p *refounding) writeGroups(c *Settings, log *wal.Log, uuid uint64) error {
-	if err := log.Replay(nil); err != nil || c.IsAuxiliary() {
+	if err := log.Replay(nil); err != nil {
 		return err
 	}
 	for i := range p.Groups {
 		g := &p.Groups[i]
+		if c.IsAuxiliary() { // without a promise, it would drop the main nodes' ballots if the data is ahead of the clock
+			if err := p.writePromise(log, g.Group, p.jumpTarget(g), 0); err != nil {
+				return err
+			}
+			continue
+		}
 		if f := p.snapshot(g.Group); f != nil {
 			if err := p.writeSnapshot(c, f); err != nil {
 				return err
@@ -125,17 +159,25 @@ func (p *refounding) writeGroups(c *Settings, log *wal.Log, uuid uint64) error {
 // The votes must be below every ballot that any member will prepare, or one could displace the chosen value. Their counter
 // is therefore 1, which is also a classic ballot in mode fast.
 func (p *refounding) writeFirstVote(log *wal.Log, g *api.RefoundedGroup) error {
-	var recs []wire.Record
 	target := p.jumpTarget(g)
 	if target != 0 {
 		jump := batchOf(numbering.Entry(target))
-		recs = append(recs, p.record(wire.KindAccept, g.Group, g.Snapshot+1, wire.NewBallot(1, p.Node), jump))
+		if err := appendRecord(log, p.record(wire.KindAccept, g.Group, g.Snapshot+1, wire.NewBallot(1, p.Node), jump)); err != nil {
+			return err
+		}
 	}
-	recs = append(recs, wire.PromiseRecord(p.Cluster, g.Group, p.Node, p.firstPromise(g.Group, target), g.Snapshot, nil))
-	_, err := log.Append(recs)
-	for _, r := range recs {
-		r.Frame.Release()
-	}
+	return p.writePromise(log, g.Group, target, g.Snapshot)
+}
+
+// writePromise writes a member's first promise, with its chosen prefix. The slots jump to target.
+func (p *refounding) writePromise(log *wal.Log, g wire.GroupID, target, chosen wire.Slot) error {
+	return appendRecord(log, wire.PromiseRecord(p.Cluster, g, p.Node, p.firstPromise(g, target), chosen, nil))
+}
+
+// appendRecord appends r, and releases its frame.
+func appendRecord(log *wal.Log, r wire.Record) error {
+	defer r.Frame.Release()
+	_, err := log.Append([]wire.Record{r})
 	return err
 }
 

@@ -41,6 +41,9 @@ func (sys *System) PlanRestore(c api.RefoundConfig, backups []api.Backup, files 
 	if _, ok := c.Members[c.Node]; !ok && len(c.Members) > 0 {
 		return nil, fmt.Errorf("engine: node %d is not among the members of the new cluster", c.Node)
 	}
+	if err := sys.checkClock(); err != nil {
+		return nil, err
+	}
 	p := sys.newRefounding(c)
 	p.From, p.dirs = []wire.NodeID{s.id.Node}, []*source{s}
 	p.Cluster = cmp.Or(c.Cluster, s.id.Cluster)

@@ -149,6 +149,9 @@ func (l *Loop) step(f *wire.Buffer) {
 	if m.Kind == wire.KindPrepare && l.declinesVote(m) {
 		return
 	}
+	if m.Kind == wire.KindAccept && l.declinesJump(m) {
+		return
+	}
 	if m.Kind == wire.KindFetch && slices.Contains(l.Members().Senders, m.From) {
 		l.snapshots.Fetching(m.From, m.Chosen)
 	}
@@ -162,6 +165,7 @@ func (l *Loop) step(f *wire.Buffer) {
 	l.Count.PeerFrames.Inc()
 	before := l.core.LogBytes()
 	l.core.Step(m)
+	l.checkBallot(m)
 	l.memory.taken += max(l.core.LogBytes()-before, 0)
 	if m.Kind == wire.KindLearn && l.c.Mode == paxos.ModeMulti {
 		l.noteLearned(f.Len())

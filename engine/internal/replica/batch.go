@@ -52,7 +52,7 @@ func (l *Loop) batch() {
 		l.gatherAll() // admit rejects them, because this node does not lead
 		return
 	}
-	p.awaitsStamp = l.awaitsJump()
+	p.heldBack = l.awaitsJump()
 	if !p.holds() {
 		l.gatherSlot()
 	}

@@ -181,5 +181,6 @@ type coreControls interface {
 	CancelJoin(wire.NodeID) (paxos.Outcome, error)
 	ProbeDisk()
 	ExpectCounter(uint32)
+	TooHigh(wire.Ballot) bool
 	LimitReplies(send, hold int64)
 }

@@ -19,7 +19,7 @@ func (l *Loop) Overlooked() bool {
 	if !l.batchDue() || l.Due() {
 		return false
 	}
-	awaitsTime := l.proposer.awaitsStamp && l.c.BatchTime != nil // a peer's clock ends that wait
+	awaitsTime := l.proposer.heldBack && l.c.BatchTime != nil // a peer's clock ends that wait
 	if awaitsTime || l.awaitsJump() {
 		return false
 	}

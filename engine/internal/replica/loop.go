@@ -194,7 +194,7 @@ func (l *Loop) planSleep(ticked, voted bool) {
 
 // Deadline returns the time at which the loop must run even if no event arrives, or math.MaxInt64 if there is none.
 func (l *Loop) Deadline() int64 {
-	if at, ok := l.BatchDeadline(); ok && !l.proposer.awaitsStamp {
+	if at, ok := l.BatchDeadline(); ok && !l.proposer.heldBack {
 		return min(at, l.NextTick())
 	}
 	return l.NextTick()

@@ -37,8 +37,8 @@ type proposer struct {
 	// be chosen.
 	inflights inflightQueue
 
-	awaitsStamp bool // the stamper, or a jump, has held a batch back in the last iteration
-	starved     bool // the node had no memory for proposals in the last iteration
+	heldBack bool // the stamper, or a jump, has held a batch back in the last iteration
+	starved  bool // the node had no memory for proposals in the last iteration
 }
 
 // proposerConfig is all that a proposer needs.
@@ -162,7 +162,7 @@ func (p *proposer) nextBatch(now int64) (b batch, ok bool) {
 	}
 	stamp, ok := p.stamper.next()
 	if !ok {
-		p.awaitsStamp = true
+		p.heldBack = true
 		return batch{}, false
 	}
 	start := p.host.Now()

@@ -28,6 +28,8 @@ type shared struct {
 	members         atomic.Pointer[Members]
 	verdict         atomic.Uint32 // a doubt.Verdict
 	leadership      notice.Value[Leadership]
+	jump            aligned.Uint64              // a copy of recovered.jump
+	ballotAhead     atomic.Pointer[ballotAhead] // the latest, or nil
 
 	durable     aligned.Uint64 // sequence number of the last log record synced to disk; written by the syncer
 	lossReports aligned.Uint64 // number of calls to VotesLost

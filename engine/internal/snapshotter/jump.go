@@ -35,7 +35,10 @@ func (k *Keeper) WriteJump(p Position, body Body) bool {
 		return false // another process may own the directory by now
 	}
 	if err != nil {
-		k.noteFault(p.Slot, err)
+		if why := err.Error(); k.fault.Swap(&why) == nil {
+			k.c.Log.Error("snapshots fail: after a restore or refound, this node executes nothing until it has saved its state; "+
+				"correct the cause, and it resumes", "slot", uint64(p.Slot), "err", err)
+		}
 		return false
 	}
 	k.clearFault("slot", uint64(p.Slot))

@@ -171,6 +171,11 @@ func (s *Status) memberFindings(m *Member) (all []Finding) {
 		"does not vote: its disk has not finished a write for %s", units.Duration(st.WriteNanos))
 	add(st.TimeAheadNanos > 0, "correct the clock that is wrong; if a majority's clocks were ahead, then call Group.ResetTime",
 		"has a clock that is %s behind the replicated time", units.Duration(st.TimeAheadNanos))
+	add(st.AwaitsMainNodes, "restore and start every main node",
+		"executes no commands: a restored cluster with auxiliary nodes needs all of its main nodes once")
+	add(st.BallotAhead != 0, fmt.Sprintf("if node %d was restored with a wrong clock, correct that and restore it again; "+
+		"otherwise correct the clock of node %d", st.BallotAhead, m.Node),
+		"ignores node %d, whose ballot is days ahead", st.BallotAhead)
 	recovery := s.recoveryRemedy(m)
 	add(st.Suspect != "", recovery, "does not vote until it has recovered: %s; %s", st.Suspect, s.recoveryProgress(m))
 	add(st.LogFull, "fix the snapshot errors listed below; the cluster resumes automatically", "accepts no commands: the log has reached its size limit and is waiting for a snapshot")

@@ -49,6 +49,10 @@ func TestStatusFindings(t *testing.T) {
 		"suspect": {StateAttention, "until it has recovered: torn; 1 of 2", func(m []admin.Replica) {
 			m[1].Status.Role, m[1].Status.Suspect, m[1].Status.Healing, m[1].Status.HealQuorum = "suspect", "torn", 1, 2
 		}},
+		"ballot ahead": {StateAttention, "ignores node 3", func(m []admin.Replica) { m[1].Status.BallotAhead = 3 }},
+		"main node absent": {StateAttention, "needs all of its main nodes", func(m []admin.Replica) {
+			m[1].Status.AwaitsMainNodes = true
+		}},
 		"time ahead": {StateAttention, "behind the replicated time", func(m []admin.Replica) {
 			m[1].Status.TimeAheadNanos = int64(time.Hour)
 		}},

@@ -321,6 +321,29 @@ func TestClientLearnsOfDivergence(t *testing.T) {
 	c.Must(err)
 }
 
+// A refounded cluster replays the old log, and then saves its state for good. It must not do that with an edited build.
+func TestRefoundKeepsConfirmedHash(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newMixedCluster(t, false, resultsOnly, 0)
+		c.Propose("new")
+		time.Sleep(20 * time.Second)
+		c.crash(1)
+		old := filepath.Join(c.Dir, "old")
+		c.Must(os.Rename(c.DirOf(1), old))
+		p, err := engine.PlanRefounding(engine.RefoundConfig{From: []string{old}, Dir: c.DirOf(1)})
+		c.Must(err)
+		c.Must(errors.Join(p.Write(), p.Close()))
+		c.extra[1] = 5
+		c.Start(1)
+		if err := c.awaitFailure(1); !strings.Contains(err.Error(), "previous build") {
+			t.Fatal(err)
+		}
+		clear(c.extra)
+		c.Start(1)
+		c.expectCount("1", 1)
+	})
+}
+
 // If all nodes crash and start with an edited build, they agree on a wrong past. Each must refuse that build and save nothing,
 // so that the previous one still has the data.
 func TestReplayMustReachConfirmedHash(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/diskkv"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -133,4 +135,73 @@ func TestNumbersRiseAcrossRefound(t *testing.T) {
 	c.Must(errors.Join(os.RemoveAll(c.DirOf(1)), os.Rename(early, c.DirOf(1))))
 	recovered, _ := c.Refounded(1)
 	checkAbove(recovered, seen)
+}
+
+// restoreAhead restores a stopped node on a machine whose clock is ahead by the given time.
+func restoreAhead(c *rig.Cluster, b rig.SavedBackup, id wire.NodeID, ahead time.Duration) {
+	c.T.Helper()
+	sys := recovery.OS
+	sys.Jump = func(last wire.Slot) wire.Slot { return numbering.Jump(time.Now().Add(ahead), last) }
+	p, err := sys.PlanRestore(engine.RefoundConfig{Dir: c.DirOf(id), Node: id, Members: c.Members}, b.Groups, b.Files)
+	c.Must(err)
+	c.Must(errors.Join(os.RemoveAll(c.DirOf(id)), p.Write(), p.Close()))
+}
+
+const month = 30 * 24 * time.Hour
+
+// A restored cluster with an auxiliary must say that it waits for a main node. Once that node has been up, the auxiliary must
+// stand in for it, also if the numbers are ahead of the clock.
+func TestRestoreAwaitsMainNodes(t *testing.T) {
+	c := rig.NewCluster(t, 3, true, func(c *engine.Config) { c.Auxiliary = []wire.NodeID{3} })
+	b := c.BackUp("old")
+	for _, ahead := range []time.Duration{0, month} {
+		c.StopAll()
+		for id := range c.Members {
+			restoreAhead(c, b, id, ahead)
+		}
+		c.Start(1)
+		c.Start(3)
+		g := c.Nodes[1].Group(1)
+		testcluster.Eventually(t, "the leader asks the auxiliary", func() bool { return g.Status().Engaged })
+		time.Sleep(300 * time.Millisecond)
+		if err := c.Nodes[1].Ready(); err == nil || !strings.Contains(err.Error(), "every main node") {
+			t.Fatalf("without node 2: %v", err)
+		}
+		c.Start(2)
+		c.Commit("with all")
+		c.Stop(2)
+		c.Commit("with the auxiliary")
+		testcluster.Eventually(t, "node 1 is ready", func() bool { return c.Nodes[1].Ready() == nil })
+	}
+}
+
+// The peers must name a node that was restored with a clock far ahead, and a second restore must repair it.
+func TestRestoreWithClockAhead(t *testing.T) {
+	c := rig.NewCluster(t, 3, true, nil)
+	b := c.BackUp("old")
+	c.StopAll()
+	c.Restore(b, 1, 2)
+	restoreAhead(c, b, 3, month)
+	c.StartAll()
+	testcluster.Eventually(t, "node 3 is named", func() bool {
+		return c.Nodes[1].Group(1).Status().BallotAhead == 3 || c.Nodes[2].Group(1).Status().BallotAhead == 3
+	})
+	c.Commit("without node 3")
+	c.Stop(3)
+	c.Restore(b, 3)
+	n := c.Start(3)
+	testcluster.Eventually(t, "node 3 is ready", func() bool { return n.Ready() == nil })
+	c.Stop(1)
+	c.Commit("with node 3")
+}
+
+func TestRestoreRefusesUnsetClock(t *testing.T) {
+	c := rig.NewCluster(t, 1, true, nil)
+	b := c.BackUp("old")
+	sys := recovery.OS
+	sys.Now = func() time.Time { return time.Now().Add(-time.Since(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC))) }
+	_, err := sys.PlanRestore(engine.RefoundConfig{Dir: t.TempDir()}, b.Groups, b.Files)
+	if err == nil || !strings.Contains(err.Error(), "correct the clock") {
+		t.Errorf("got %v", err)
+	}
 }
