@@ -194,7 +194,8 @@ func TestOutvotedNodeDoesNotRepairItself(t *testing.T) {
 	expectDiverged(t, "Open", err, "--start auto")
 	c.StopAll()
 	dirs := []string{c.DirOf(1), c.DirOf(2)}
-	if _, err := engine.PlanRefounding(engine.RefoundConfig{From: dirs}); err == nil || !strings.Contains(err.Error(), "another state") {
+	_, err = engine.PlanRefounding(engine.RefoundConfig{From: dirs})
+	if err == nil || !strings.Contains(err.Error(), "another state") {
 		t.Errorf("refound from both sides: %v", err)
 	}
 }
