@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
+	"maps"
 
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/base/await"
@@ -130,7 +131,7 @@ func countNoops(votes []map[logPlace]vote) int {
 	return n
 }
 
-// readVotes reads the highest-ballot vote for each applied slot from the log in dir.
+// readVotes reads the highest-ballot vote for each applied slot that the log in dir has not trimmed.
 func readVotes(dir string, applied []wire.Slot, seed maphash.Seed, p *acknowledged) (l logRead, err error) {
 	l.votes, l.trimmed = map[logPlace]vote{}, map[wire.GroupID]wire.Slot{}
 	noop := wire.AppendNoop(nil)
@@ -154,5 +155,7 @@ func readVotes(dir string, applied []wire.Slot, seed maphash.Seed, p *acknowledg
 			wrong: p.missing(at, value)}
 		return nil
 	})
+	// A node that has installed a snapshot trims its votes without learning whether they were chosen.
+	maps.DeleteFunc(l.votes, func(at logPlace, _ vote) bool { return at.slot <= l.trimmed[at.group] })
 	return l, err
 }

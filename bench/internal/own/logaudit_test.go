@@ -1,6 +1,8 @@
 package own
 
 import (
+	"errors"
+	"hash/maphash"
 	"os"
 	"path/filepath"
 	"slices"
@@ -30,6 +32,33 @@ func TestCompareVotes(t *testing.T) {
 	same[2][in(2)] = at(3, 99)
 	if got := compareVotes(same, 2); len(got.Findings) != 1 || got.Slots != 2 {
 		t.Errorf("a different value in slot 2: %+v", got)
+	}
+}
+
+// A killed leader keeps votes that were never chosen, below the snapshot that it installs later. They must not count as
+// lost writes.
+func TestTrimmedVotesAreIgnored(t *testing.T) {
+	dir := t.TempDir()
+	log, err := wal.Open(wal.Config{Dir: dir, Bootstrap: true, SegmentBytes: 1 << 20,
+		Cluster: 1, Node: 1, Members: []wire.NodeID{1}, Protocol: "multi"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	noop, err := wire.ParseBatch(wire.AppendNoop(nil))
+	errs := []error{err, log.Replay(nil)}
+	for _, slot := range []wire.Slot{1, 2} {
+		m := wire.Message{Kind: wire.KindAccept, Group: 1, From: 1, Ballot: wire.NewBallot(1, 1), Slot: slot, Value: noop}
+		r := wire.Record{Kind: m.Kind, Group: 1, Ballot: m.Ballot, Slot: slot, Frame: m.Encode(1)}
+		_, err := log.Append([]wire.Record{r})
+		r.Frame.Release()
+		errs = append(errs, err)
+	}
+	if err := errors.Join(append(errs, log.Trim(1, 2), log.Close())...); err != nil {
+		t.Fatal(err)
+	}
+	read, err := readVotes(dir, []wire.Slot{2}, maphash.MakeSeed(), nil)
+	if _, kept := read.votes[logPlace{1, 2}]; err != nil || !kept || len(read.votes) != 1 {
+		t.Errorf("got %+v, %v", read, err)
 	}
 }
 
