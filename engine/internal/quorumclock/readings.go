@@ -17,8 +17,7 @@ const Tolerance = 250 * time.Millisecond
 
 // readings holds the last reading of each peer's wall clock. It is safe for concurrent use. Times are in nanoseconds.
 //
-// A reading never expires, and advances with this node's monotonic clock. A peer that is down thus still helps to outvote
-// a wrong clock.
+// A reading advances with this node's monotonic clock.
 type readings struct {
 	mu     sync.Mutex                              // orders the calls of record
 	latest atomic.Pointer[map[wire.NodeID]reading] // replaced, never modified, because every batch reads it
@@ -49,12 +48,24 @@ func (r *readings) record(peer wire.NodeID, wall, now int64) (first bool) {
 	return !known
 }
 
-// anyAge makes agreed use every reading.
+// anyAge makes agreed use every reading that it needs.
 const anyAge = math.MinInt64
+
+// readingLife is the age after which a reading counts only if too few are newer. Its peer's clock may have been wrong when the
+// peer went down, and must not form a majority with the next wrong one.
+const readingLife = 3 * askInterval
 
 // agreed returns the latest time that a majority of the voters' clocks have reached, by the readings that arrived after since.
 // own is the wall clock of the node self. ok is false if no majority has been heard. It does not allocate.
 func (r *readings) agreed(voters []wire.Member, self wire.NodeID, own, now, since int64) (wall int64, ok bool) {
+	if wall, ok = r.reached(voters, self, own, now, max(since, now-int64(readingLife))); ok {
+		return wall, true
+	}
+	return r.reached(voters, self, own, now, since)
+}
+
+// reached is agreed without a preference for newer readings.
+func (r *readings) reached(voters []wire.Member, self wire.NodeID, own, now, since int64) (wall int64, ok bool) {
 	clocks := make([]int64, 0, wire.NodesMax)
 	all := r.load()
 	for _, m := range voters {

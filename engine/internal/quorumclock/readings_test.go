@@ -60,3 +60,15 @@ func TestAgreedSince(t *testing.T) {
 		t.Errorf("%v allocations", n)
 	}
 }
+
+// A peer that went down with a wrong clock must not form a majority with the next node whose clock goes wrong.
+func TestOldReadingYields(t *testing.T) {
+	const ahead, now = 1 << 60, int64(time.Minute)
+	voters := []wire.Member{{Node: 1}, {Node: 2}, {Node: 3}}
+	var r readings
+	r.record(2, ahead, 0)
+	r.record(3, now, now)
+	if wall, ok := r.agreed(voters, 1, ahead+now, now, anyAge); !ok || wall != now {
+		t.Errorf("the time is %d, and known: %v", wall, ok)
+	}
+}
