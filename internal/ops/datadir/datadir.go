@@ -2,7 +2,6 @@
 package datadir
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -26,7 +25,7 @@ import (
 // Tool holds the destinations of the findings. Its methods accept a data directory or the log directory inside it.
 type Tool struct {
 	Out   io.Writer
-	JSON  io.Writer // if set, Inspect writes JSON to it instead of text to Out
+	JSON  func(any) error // if set, Inspect passes values to it, instead of writing text to Out
 	Warnf func(format string, args ...any)
 }
 
@@ -49,7 +48,7 @@ func (t Tool) Inspect(dir string, records bool) error {
 		return err
 	}
 	if t.JSON != nil {
-		if failed := json.NewEncoder(t.JSON).Encode(report); failed != nil {
+		if failed := t.JSON(report); failed != nil {
 			return failed
 		}
 		return err
@@ -85,7 +84,7 @@ func dataDir(dir string) string {
 func (t Tool) printRecord(e *wal.Entry) error {
 	r := &e.Record
 	if t.JSON != nil {
-		return json.NewEncoder(t.JSON).Encode(map[string]any{
+		return t.JSON(map[string]any{
 			"file": e.File, "offset": e.Offset, "lsn": e.LSN, "kind": r.Kind.String(), "group": r.Group,
 			"ballot": r.Ballot, "slot": r.Slot, "chosen": r.Chosen, "bytes": r.Frame.Len(),
 		})

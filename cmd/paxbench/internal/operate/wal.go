@@ -34,7 +34,7 @@ func newWALInspect(a *app) *cobra.Command {
 			a.Begin()
 			tool := a.dirTool()
 			if format == "json" {
-				tool.JSON = cli.JSONWriter{W: a.Out}
+				tool.JSON = func(v any) error { return cli.WriteWithBallots(a.Out, v, false) }
 			}
 			for _, dir := range dirs {
 				if err := tool.Inspect(dir, records); err != nil {
