@@ -46,13 +46,15 @@ func ReadRecorded(dir string, cluster wire.ClusterID, node wire.NodeID) (r recor
 	r.Level = stored.Level
 	r.Quorums = stored.Descriptor[identity.Quorums]
 	r.StateMachine = stored.Descriptor[identity.StateMachine]
-	r.Unnamed = r.StateMachine == "" && stored.Descriptor[identity.Mode] != ""
 	r.Lease, _ = time.ParseDuration(stored.Descriptor[identity.Lease])
 	if logged, ok := c.Logged(); ok {
 		r.Groups = logged.Groups
 		r.Quorums = logged.Quorums.String()
 	}
 	saved, _ := identity.ReadSaved(c.DirFS(), filepath.Join(dir, IdentityFile))
+	// serve names every cluster that it bootstraps. Data from before v0.3.0 gets its name only at a later handshake.
+	bootstrapped := saved.Native && !stored.Restored && stored.Descriptor[identity.Mode] != ""
+	r.Unnamed = bootstrapped && r.StateMachine == ""
 	r.JustRestored = stored.Restored && (!saved.Confirmed || saved.Count == 0)
 	return r, true
 }

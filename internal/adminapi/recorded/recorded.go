@@ -15,7 +15,7 @@ type Settings struct {
 	Lease        time.Duration
 	Level        int
 
-	Unnamed      bool // a program without a StateMachineName has run on the directory
+	Unnamed      bool // a program without a StateMachineName has bootstrapped the node
 	JustRestored bool // the directory was restored, and its cluster has yet to run with all members
 }
 

@@ -61,7 +61,7 @@ func Begin(c nodeconfig.NodeConfig, alone bool, flags Flags, log *slog.Logger) (
 	r, used := recorded.Read(c.Dir, c.Cluster, c.Node)
 	if r.Unnamed {
 		return nil, fmt.Errorf("%s belongs to a program that embeds the engine, whose commands serve would execute wrongly: "+
-			"start that program instead. If it runs the key-value store, start it once with Config.StateMachineName \"kv\"", c.Dir)
+			"start that program instead. If it runs the key-value store, serve can start from a backup of it", c.Dir)
 	}
 	saved, err := load(c.Dir)
 	if !c.Join && err != nil && errors.As(err, new(*fs.PathError)) {
