@@ -48,7 +48,7 @@ func TestOwnDataDecides(t *testing.T) {
 	l := testcluster.Listen(t)
 	n, err := engine.Open(engine.Config{Node: 1, Cluster: 7, Dir: dir, Bootstrap: true, Groups: 2, GroupsFixed: true,
 		Listener: l, Members: map[wire.NodeID]string{1: l.Addr().String()}, Logger: log, SegmentBytes: 1 << 20,
-		NewStateMachine: func(wire.GroupID) engine.StateMachine { return kv.New() }})
+		StateMachineName: "kv", NewStateMachine: func(wire.GroupID) engine.StateMachine { return kv.New() }})
 	if err != nil {
 		t.Fatal(err)
 	}
