@@ -87,7 +87,7 @@ func (n *Node) createDuties() {
 	n.headroom = headroom.NewWatch(&n.view, headroom.Config{
 		WarnOnly: c.ShortageWarnOnly, VirtualDisk: c.FS != nil, Snapshotting: n.snapshotting.Load,
 		Dir: c.Dir, LogDir: c.walDir(), SnapshotDir: c.snapDir(), StoreDir: c.settings().StoreDir(1),
-		Level: func() int { return n.admission.LevelsAbove(identity.Levels{}).Level }, Time: n.time.Now,
+		Level: func() int { return n.admission.LevelsAbove(identity.Levels{}).Level }, Time: n.time.Of(1),
 	})
 	n.waiting = headroom.LogWait{Log: n.log, Dir: c.walDir(), Now: n.nanotime, Simulated: n.driver != nil}
 	speed := handover.Config{

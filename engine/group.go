@@ -82,7 +82,7 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 	}
 	if _, ok := sm.(Clocked); ok {
 		n.time.Need()
-		rc.BatchTime = n.time.Now
+		rc.BatchTime = n.time.Of(id)
 	}
 	if n.driver != nil {
 		g.driver = n.driver.groups[id-1]

@@ -12,7 +12,7 @@ import (
 // majority of them have been far ahead and have been corrected; until then, a [Clocked] state machine's time does not
 // advance. It must be called on the leader, and returns ErrNotUpgraded or the errors of [Group.Propose].
 func (g *Group) ResetTime(ctx context.Context) error {
-	now, ok := g.node.time.Fresh(ctx)
+	now, ok := g.node.time.Fresh(ctx, g.id)
 	if !ok {
 		return cmp.Or(ctx.Err(), fmt.Errorf("%w: no majority of the voters has told this node its clock: try again", ErrBusy))
 	}

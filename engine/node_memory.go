@@ -31,7 +31,7 @@ func (n *Node) newStateMachine(g wire.GroupID) StateMachine {
 	}
 	if s, ok := sm.(upkeep.Timed); ok {
 		n.time.Need()
-		s.UseQuorumTime(n.time.Now)
+		s.UseQuorumTime(n.time.Of(g))
 	}
 	if s := upkeep.BoundedOf(sm); s != nil {
 		s.Growth().UseProposer(func(cmd []byte) { n.Group(g).upkeep.proposeAnywhere(cmd) })

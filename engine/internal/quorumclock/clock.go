@@ -55,10 +55,15 @@ func New(n *duty.Node, c Cluster) *Clock {
 // Need makes the node ask for the voters' clocks. Call it before Run.
 func (c *Clock) Need() { c.needed.Store(true) }
 
-// Now returns the time in nanoseconds since the Unix epoch. ok is false until a majority of the voters have answered.
+// Of returns a function that calls Now for a group.
+func (c *Clock) Of(g wire.GroupID) func() (unixNano int64, ok bool) {
+	return func() (int64, bool) { return c.Now(g) }
+}
+
+// Now returns a group's time in nanoseconds since the Unix epoch. ok is false until a majority of its voters have answered.
 // While a member runs a build that cannot answer, the time is this node's own.
-func (c *Clock) Now() (unixNano int64, ok bool) {
-	unixNano, ok = c.agreed(anyAge)
+func (c *Clock) Now(g wire.GroupID) (unixNano int64, ok bool) {
+	unixNano, ok = c.agreed(g, anyAge)
 	if !ok && !c.missed.Swap(true) {
 		await.Offer(c.wake, struct{}{})
 	}
@@ -67,13 +72,13 @@ func (c *Clock) Now() (unixNano int64, ok bool) {
 
 // Fresh is like Now, but asks the voters and uses only the answers that arrive after the call. It gives up after askInterval,
 // or when ctx ends.
-func (c *Clock) Fresh(ctx context.Context) (unixNano int64, ok bool) {
+func (c *Clock) Fresh(ctx context.Context, g wire.GroupID) (unixNano int64, ok bool) {
 	since := c.n.Now()
 	for range askInterval / retryInterval {
-		if unixNano, ok = c.agreed(since); ok {
+		if unixNano, ok = c.agreed(g, since); ok {
 			return unixNano, true
 		}
-		c.askVoters()
+		c.askPeers()
 		select {
 		case <-time.After(retryInterval):
 		case <-ctx.Done():
@@ -84,11 +89,11 @@ func (c *Clock) Fresh(ctx context.Context) (unixNano int64, ok bool) {
 }
 
 // agreed returns the time by the readings that arrived after since.
-func (c *Clock) agreed(since int64) (unixNano int64, ok bool) {
+func (c *Clock) agreed(g wire.GroupID, since int64) (unixNano int64, ok bool) {
 	if !c.cluster.SharesClocks() {
 		return c.n.WallTime(), true
 	}
-	return c.readings.agreed(c.n.Members().Newest().Members, c.n.ID, c.n.WallTime(), c.n.Now(), since)
+	return c.readings.agreed(c.n.Groups[g-1].Loop.Members().Newest().Members, c.n.ID, c.n.WallTime(), c.n.Now(), since)
 }
 
 // Run calls Step until the node stops. It returns at once if no state machine needs the time.
@@ -119,13 +124,14 @@ func (c *Clock) Step() time.Duration {
 	c.asked = true
 	c.askedAt = now
 	c.missed.Store(false)
-	c.askVoters()
+	c.askPeers()
 	return askInterval
 }
 
-func (c *Clock) askVoters() {
-	for _, m := range c.n.Members().Newest().Members {
-		c.send(m.Node, true)
+// askPeers asks the peers of all groups, because the groups may have different voters.
+func (c *Clock) askPeers() {
+	for _, id := range c.n.Peers() {
+		c.send(id, true)
 	}
 }
 
