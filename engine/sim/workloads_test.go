@@ -48,6 +48,16 @@ func TestJumps(t *testing.T) {
 	}
 }
 
+// A barrier must not pass while the snapshot of a jump fails (2339, 2843), and a node that has left group 1 must still get the
+// time for the groups that it leads (569).
+func TestSeedsOfJumpsAndClocks(t *testing.T) {
+	for _, seed := range []uint64{569, 2339, 2843} {
+		if r := Run(Options{Seed: seed}); r.Violation != nil {
+			t.Error(r.Violation)
+		}
+	}
+}
+
 func withDisaster(k *Knobs) {
 	k.Mode, k.Learn, k.Quorums = paxos.ModeMulti, paxos.LearnOne, paxos.Quorums{}
 	k.Standing, k.SnapshotBytes, k.Disasters = true, 2<<10, 1

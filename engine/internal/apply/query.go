@@ -29,7 +29,8 @@ type Reader struct {
 
 // mustWait reports whether a query that needs the given slot cannot be answered yet.
 func (r *Reader) mustWait(slot wire.Slot) bool {
-	return slot > r.a.applied || r.a.Hashes.Divergence().Waits()
+	unsavedJump := r.a.jump != nil && slot > r.a.Applied() // the new slot is not published yet
+	return slot > r.a.applied || unsavedJump || r.a.Hashes.Divergence().Waits()
 }
 
 // stale answers a query from the present state.
