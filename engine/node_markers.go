@@ -56,7 +56,7 @@ func (n *Node) outvotedError(why string, s remedy.Situation) error {
 	err := fmt.Errorf("engine: %w, and this node is outvoted: %s. Its data is kept, because the majority may be wrong. If this "+
 		"node's build was faulty, run the right one, and remove %s: the node then replays its log since its last snapshot or "+
 		"commit, and compares its state again. If its state is the right one, stop all nodes, and run 'paxbench refound --from "+
-		"%s --to NEWDIR', which loses every write since this node stopped. Otherwise discard this node's state:",
+		"%s --to NEWDIR', which loses every write since this node stopped. Otherwise discard this node's state as follows",
 		ErrDiverged, why, filepath.Join(n.c.Dir, recovery.OutvotedFile), n.c.Dir)
 	return remedy.For(remedy.Case{Cause: remedy.WrongData, Situation: s}).Wrap(err)
 }
