@@ -5,6 +5,10 @@ package feature
 // Highest is the highest level that this build supports. Builds up to v0.3.0 support level 0.
 const Highest = 7
 
+// Lowest is the level of the last release. A node refuses a peer whose build supports less, so code that does not replay
+// the log or read a file may use every feature up to this level without asking.
+const Lowest = 6
+
 // Level 1, released in v0.4.0.
 const (
 	ForwardedChanges = 1 // a leader accepts membership changes that a follower forwards
