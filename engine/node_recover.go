@@ -84,6 +84,9 @@ func (n *Node) load() ([]*paxos.State, error) {
 		NewStateMachine: n.newStateMachine, RebuildStore: c.RebuildStore, PeerAddrs: c.PeerAddrs, TLS: c.TLS,
 		JoinVia: c.JoinVia,
 	}
+	if n.driver != nil {
+		l.FirstLevel = hidden.Get(&n.driver.c.driverTuning).FirstLevel
+	}
 	var err error
 	if n.wal, err = l.OpenLog(); err != nil {
 		return nil, err

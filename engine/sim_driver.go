@@ -108,6 +108,7 @@ type DriverConfig struct {
 type driverTuning = hidden.Field[struct {
 	SpeedInterval time.Duration // how often the voters compare their speeds, or 0 for the default
 	BatchInterval time.Duration // the one that the node has chosen under a CPU limit
+	FirstLevel    int           // the level of a new data directory, or 0 for the highest
 }]
 
 // TransferRetry is the interval, in nanoseconds, at which to call GroupDriver.Transfer with retry set.

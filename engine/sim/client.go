@@ -284,7 +284,7 @@ func (op *operation) arrive(to wire.NodeID) {
 		if err != nil {
 			op.backoff(0)
 		}
-	} else if w.k.Forward && !p.oldBuild {
+	} else if w.k.Forward {
 		op.forward(p)
 	} else {
 		gone := p.port

@@ -80,36 +80,33 @@ func TestProposersWithFullBuffers(t *testing.T) {
 // TestHolesOnLongLinks checks that a node does not take over a slot whose value is still on its way. The round trip
 // exceeds HoleTicks, and phase 1 needs no reply, so the node's no-op could otherwise win in every slot.
 func TestHolesOnLongLinks(t *testing.T) {
-	for _, upgrade := range []bool{false, true} {
-		slots, takenOver := 0, 0
-		for seed := uint64(1); seed <= 10; seed++ {
-			r := Run(Options{Seed: seed, Nodes: 3, Knobs: func(k *Knobs) {
-				k.Mode = paxos.ModeBasic
-				k.Backoff = paxos.BackoffRandom
-				k.Quorums = paxos.Quorums{Prepare: 1, Accept: 3}
-				k.Learn = 1
-				k.Lease = 0
-				k.Groups = 1
-				k.AheadBytes = 1
-				k.Window = 3
-				k.Tick = 10 * time.Millisecond
-				k.HoleTicks = 5
-				k.ElectionTicks = 120
-				k.RoundTrip = 260 * time.Millisecond
-				k.Delay = k.RoundTrip / 2
-				k.QueueBytes = 64 << 20
-				k.Limits.Sessions = 1 << 14
-				k.Standing = true
-				k.Upgrade = upgrade
-			}})
-			if r.Violation != nil {
-				t.Errorf("%v", r.Violation)
-			}
-			slots += r.Counts["slots"]
-			takenOver += r.Counts["slots of others finished"]
+	slots, takenOver := 0, 0
+	for seed := uint64(1); seed <= 10; seed++ {
+		r := Run(Options{Seed: seed, Nodes: 3, Knobs: func(k *Knobs) {
+			k.Mode = paxos.ModeBasic
+			k.Backoff = paxos.BackoffRandom
+			k.Quorums = paxos.Quorums{Prepare: 1, Accept: 3}
+			k.Learn = 1
+			k.Lease = 0
+			k.Groups = 1
+			k.AheadBytes = 1
+			k.Window = 3
+			k.Tick = 10 * time.Millisecond
+			k.HoleTicks = 5
+			k.ElectionTicks = 120
+			k.RoundTrip = 260 * time.Millisecond
+			k.Delay = k.RoundTrip / 2
+			k.QueueBytes = 64 << 20
+			k.Limits.Sessions = 1 << 14
+			k.Standing = true
+		}})
+		if r.Violation != nil {
+			t.Errorf("%v", r.Violation)
 		}
-		if takenOver >= slots/2 {
-			t.Errorf("upgrade %v: %d takeovers in %d slots", upgrade, takenOver, slots)
-		}
+		slots += r.Counts["slots"]
+		takenOver += r.Counts["slots of others finished"]
+	}
+	if takenOver >= slots/2 {
+		t.Errorf("%d takeovers in %d slots", takenOver, slots)
 	}
 }

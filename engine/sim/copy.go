@@ -29,7 +29,7 @@ func (n *nemesis) restoreCopy(p *proc) {
 	w, disk := n.w, p.disk
 	possible := func() bool {
 		return !n.over && p.disk == disk && p.d != nil && p.hasVoted() && !n.cannotLoseData(p) && !p.hasDamage() &&
-			!w.upgrading() && !w.awaitsBootstrap()
+			!w.awaitsBootstrap()
 	}
 	if !possible() {
 		return
@@ -56,7 +56,7 @@ func (n *nemesis) restoreCopy(p *proc) {
 // lost, so no operator helps, unless a single node is a quorum.
 func (n *nemesis) moveDirs(p *proc) {
 	w := n.w
-	if w.upgrading() || w.awaitsBootstrap() || w.needsAllLinks() { // a copy may need an answer from every peer
+	if w.awaitsBootstrap() || w.needsAllLinks() { // a copy may need an answer from every peer
 		return
 	}
 	all := w.chance(2)

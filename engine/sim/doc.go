@@ -252,7 +252,7 @@
 //     time than the others can recover. The protocol makes no promise beyond that.
 //   - Clients are a model. Package client is not used, because it starts goroutines.
 //   - The old cluster's nodes do not run after a disaster, and the recovery itself is not interrupted.
-//   - Every node runs this build's code, so a cluster is at level 0 or at the highest. "make upgrade-test" has the others.
+//   - Every node runs this build's code, also one that stands for the last release. "make upgrade-test" runs the real one.
 //   - Connecting takes three to seven round trips, but the identities are exchanged at one instant. A later request for a
 //     peer's identity takes no time.
 //   - A joining node chooses its cluster with the real rule, but does not run package join, which needs TCP.

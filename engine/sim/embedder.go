@@ -41,7 +41,7 @@ type callOrder struct {
 func (w *world) callAnywhere() {
 	w.after(w.between(0, 4*w.k.Think), w.callAnywhere)
 	p := w.anyProc()
-	if p.d == nil || p.oldBuild || !w.clientsActive {
+	if p.d == nil || !w.clientsActive {
 		return
 	}
 	if r := pick(w.rng, p.reps...); len(r.calls) < w.k.Callers {
@@ -158,7 +158,7 @@ func (w *world) checkCallsEnd() {
 			for i := 0; w.working(p) && i < len(p.reps); i++ {
 				stuck = p.reps[i]
 				if stuck.member() && len(stuck.calls) > 0 ||
-					w.k.Jobs && !p.oldBuild && stuck.working != (stuck.d.Status().Role == paxos.Leader) {
+					w.k.Jobs && stuck.working != (stuck.d.Status().Role == paxos.Leader) {
 					return false
 				}
 			}

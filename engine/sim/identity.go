@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"time"
@@ -101,7 +100,7 @@ func (n *network) connected(from, to *proc) bool {
 // address through which it joins. It has nothing else to recognize its cluster by, even if it was a voter before. The
 // members refuse it, and tell the operator to start it on an empty directory.
 func (p *proc) joinedForeignCluster() bool {
-	if p.oldBuild || len(p.w.foreignUUIDs) == 0 {
+	if len(p.w.foreignUUIDs) == 0 {
 		return false
 	}
 	own := p.d.Tell(p.id, transport.Standing{})
@@ -118,11 +117,8 @@ func (p *proc) joinedForeignCluster() bool {
 }
 
 // identityFor returns the identity that p sends to a peer in a handshake. If p is replying, asker is the identity that
-// the peer sent; otherwise it is zero. A node that simulates a version without the handshake returns an empty identity.
+// the peer sent; otherwise it is zero.
 func (p *proc) identityFor(to *proc, asker transport.Standing) transport.Standing {
-	if p.oldBuild {
-		return transport.Standing{}
-	}
 	s := p.d.Tell(to.id, asker)
 	if slices.Contains(p.w.oldUUIDs, s.Founding) {
 		p.w.fail("UUID", p.id, 0, "presents the UUID %016x of a cluster before the recovery", s.Founding)
@@ -130,12 +126,8 @@ func (p *proc) identityFor(to *proc, asker transport.Standing) transport.Standin
 	return s
 }
 
-// admits reports whether p accepts peer q after receiving q's identity s. A node that simulates a version without the
-// handshake accepts every peer.
+// admits reports whether p accepts peer q after receiving q's identity s.
 func (p *proc) admits(q *proc, s transport.Standing) bool {
-	if p.oldBuild {
-		return true
-	}
 	err := p.d.Judge(q.id, s)
 	if q.duplicate || errors.Is(err, identity.ErrWait) {
 		return err == nil
@@ -167,7 +159,7 @@ func (n *network) disconnect(a, b wire.NodeID) {
 // Life returns a number that is unique to this process run. A nonzero result tells the driver that the transport
 // performs identity handshakes.
 func (t *port) Life() uint64 {
-	if !t.p.w.k.Standing || t.p.oldBuild {
+	if !t.p.w.k.Standing {
 		return 0
 	}
 	return uint64(t.p.id)<<32 | uint64(t.p.runID)
@@ -200,9 +192,6 @@ func (p *proc) pollPeers() {
 		return
 	}
 	p.after(10*time.Millisecond, p.pollPeers)
-	if p.oldBuild {
-		return
-	}
 	p.awaitsPeers = p.d.Asks()
 	ask := func(id wire.NodeID) (transport.Standing, error) {
 		q := p.w.proc(id)
@@ -243,7 +232,7 @@ func (n *nemesis) startCopy(p *proc) { n.startDuplicate(p, false) }
 // one, so its node has all the state that it would need to vote here.
 func (n *nemesis) startForeignNode(p *proc) {
 	for _, q := range n.w.procs {
-		if q.d == nil || q.oldBuild || q.d.Tell(q.id, transport.Standing{}).Founding == 0 {
+		if q.d == nil || q.d.Tell(q.id, transport.Standing{}).Founding == 0 {
 			// Skip the fault until the cluster has a UUID. Before that, the real transport detects a foreign node by
 			// dialing back the claimed node's address, and the simulator does not model this.
 			return
@@ -260,7 +249,7 @@ const copyStopped = "copies of directories that stopped themselves"
 // different cluster UUID.
 func (n *nemesis) startDuplicate(p *proc, foreign bool) {
 	w := n.w
-	if p.d == nil || p.oldBuild || p.disk.armed > 0 || p.hasDamage() || w.k.Nodes == 1 {
+	if p.d == nil || p.disk.armed > 0 || p.hasDamage() || w.k.Nodes == 1 {
 		return
 	}
 	q := newProc(w, p.id)
@@ -342,7 +331,7 @@ func (n *nemesis) bootstrapAgain(p *proc) {
 	if w.k.Changes && w.chance(2) {
 		p = w.procs[len(w.procs)-1-w.rng.IntN(min(2, len(w.procs)))] // prefer the nodes that joined last
 	}
-	if p.d == nil || n.cannotLoseData(p) || w.upgrading() || !p.isRemembered() {
+	if p.d == nil || n.cannotLoseData(p) || !p.isRemembered() {
 		return
 	}
 	p.wipeAndBootstrap()
@@ -391,46 +380,5 @@ func (p *proc) markEmpty() {
 		if !o.hasVoter(p.id) {
 			p.lossState.neverVoted |= 1 << o.g
 		}
-	}
-}
-
-// upgradeStream selects the random stream that pickUpgrade uses.
-const upgradeStream = 0x094
-
-// pickUpgrade decides at random whether the schedule simulates a rolling upgrade from a version without the identity
-// handshake.
-func (k *Knobs) pickUpgrade(seed uint64) {
-	k.Upgrade = k.Standing && !k.ReplicaFirst && !k.MissedJoin && rand.New(rand.NewPCG(seed, upgradeStream)).IntN(3) == 0
-}
-
-// upgrading reports whether any node runs the old build.
-func (w *world) upgrading() bool {
-	return slices.ContainsFunc(w.procs, func(p *proc) bool { return p.oldBuild })
-}
-
-// upgrade simulates a rolling upgrade by deciding whether the node next starts on the old or the new version of the
-// engine. A node may also be downgraded, as long as another node still runs the old version.
-//
-// A node that has stored no votes or snapshot is never upgraded. The new version would treat its directory as newly
-// created, and would wait for the peers to confirm that the node has never voted.
-func (p *proc) upgrade() {
-	if !p.w.k.Upgrade {
-		return
-	}
-	oldBuild := p.oldBuild
-	k := &p.disk.known[0]
-	p.oldBuild = p.oldBuild && (p.w.chance(2) || len(k.votes) == 0 && k.snap == 0)
-	for _, q := range p.w.procs {
-		if q != p && q.oldBuild && !oldBuild && !p.joined() && !p.w.votersChanged && !p.w.changing() && p.w.chance(4) {
-			p.oldBuild = true
-			break
-		}
-	}
-	p.oldBuild = p.oldBuild && !p.w.refusesOldBuilds
-	switch {
-	case oldBuild && !p.oldBuild:
-		p.w.counts["nodes upgraded"]++
-	case p.oldBuild && !oldBuild:
-		p.w.counts["nodes taken back to the older build"]++
 	}
 }

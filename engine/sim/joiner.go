@@ -33,7 +33,7 @@ func (t *port) CheckReach(g wire.GroupID, candidate wire.NodeID, voters []wire.M
 func (p *proc) cancelJoin(o *oracle, id wire.NodeID) {
 	w := p.w
 	ch := paxos.Change{Remove: id}
-	if w.nemesis.over || w.proc(id).oldBuild || !o.tolerates(nil, &request{Change: ch}) {
+	if w.nemesis.over || !o.tolerates(nil, &request{Change: ch}) {
 		return
 	}
 	o.cancelled = append(o.cancelled, id)

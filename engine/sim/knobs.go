@@ -35,7 +35,7 @@ type Knobs struct {
 	Auxiliary []wire.NodeID
 	Suspect   int  // ticks that the leader waits for an unresponsive node before it asks auxiliary nodes to vote
 	Standing  bool // whether nodes exchange identities in a handshake when they connect
-	Upgrade   bool // whether nodes start on a version without the identity handshake and are then upgraded
+	Upgrade   bool // whether nodes start on the last release and are then upgraded
 	Versions  bool // whether nodes restart on builds with other versions of the state machine
 	Rollbacks bool // whether directories are rolled back to older copies
 	Most      int  // maximum number of nodes, including those that join later
@@ -242,10 +242,10 @@ func (k *Knobs) pickOperations(seed uint64) {
 // operationsStream selects the random stream that pickOperations uses.
 const operationsStream = 0x09e5
 
-// pickOrder shuffles the IDs in half of the schedules that add nodes at the highest level.
+// pickOrder shuffles the IDs in half of the schedules that add nodes and have the handshake.
 func (k *Knobs) pickOrder(seed uint64) {
 	r := rand.New(rand.NewPCG(seed, orderStream))
-	k.AnyOrder = k.Changes && k.Standing && !k.Upgrade && r.IntN(2) == 0
+	k.AnyOrder = k.Changes && k.Standing && r.IntN(2) == 0
 	if k.AnyOrder {
 		r.Shuffle(len(k.IDs), func(i, j int) { k.IDs[i], k.IDs[j] = k.IDs[j], k.IDs[i] })
 		slices.Sort(k.IDs[:k.Nodes])
@@ -400,7 +400,7 @@ var Vital = append(faultNames(),
 	"leaders that removed themselves", "nodes told that they were removed",
 	"read replicas added", "read replicas promoted", "nodes that could not recover", "nodes without a vote started as new",
 	"wiped voters beside a member that missed their addition", "nodes added below the highest id",
-	"clusters closed", "nodes upgraded", "nodes taken back to the older build",
+	"clusters closed", "nodes upgraded", "nodes taken back to the last release",
 	"blocks served through a follower", "calls served through a follower", "calls refused", "calls with an unknown end",
 	"recoveries after a membership change", "keys purged", "keys expired", "writes refused at a ceiling",
 	"receipts purged", "locks beyond a ceiling", "keys left for the next step", "keys that must not expire out of turn",

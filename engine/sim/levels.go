@@ -11,8 +11,13 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// This file simulates rolling upgrades of the application (Knobs.Versions). Build n supports version n of the state
-// machine. Build 0 also sets HoldUpgrade, so a cluster that did not start at the highest level stays at level 0.
+// This file simulates two kinds of rolling upgrades.
+//
+// With Knobs.Versions, the application is upgraded. Build n supports version n of the state machine, and build 0 also
+// sets HoldUpgrade.
+//
+// With Knobs.Upgrade, the engine is upgraded from the last release. A node that stands for that release runs this
+// build's code, but starts a new directory at the lowest level and holds the cluster there.
 
 // hashInterval is far shorter than the default, because a schedule lasts only seconds.
 const hashInterval = 100 * time.Millisecond
@@ -26,6 +31,34 @@ func (k *Knobs) pickAdmission(seed uint64) {
 	k.Versions = r.IntN(3) == 0
 	k.Inline = r.IntN(2) == 0
 	k.Background = pick(r, 0, 0, 0, 1, 4)
+}
+
+// upgradeStream selects the random stream that pickUpgrade uses.
+const upgradeStream = 0x094
+
+// pickUpgrade decides whether the cluster starts on the last release. Without the handshake, every simulated cluster
+// starts at the lowest level.
+func (k *Knobs) pickUpgrade(seed uint64) {
+	k.Upgrade = k.Standing && rand.New(rand.NewPCG(seed, upgradeStream)).IntN(3) == 0
+}
+
+// upgrading reports whether any node runs the last release.
+func (w *world) upgrading() bool {
+	return slices.ContainsFunc(w.procs, func(p *proc) bool { return p.lastRelease })
+}
+
+// upgrade decides whether the node next starts on the last release or on this build. It may go back during an upgrade,
+// until the level has risen.
+func (p *proc) upgrade() {
+	w := p.w
+	switch {
+	case p.lastRelease && (w.levelRose || w.chance(2)):
+		p.lastRelease = false
+		w.counts["nodes upgraded"]++
+	case !p.lastRelease && w.upgrading() && !w.levelRose && w.chance(4):
+		p.lastRelease = true
+		w.counts["nodes taken back to the last release"]++
+	}
 }
 
 // rollOut restarts a node on the newest build. If all nodes have that one, it first releases another.
@@ -55,11 +88,12 @@ func (p *proc) pickBuild() {
 // noteLevels records the levels that the node has stored. A node without data only assumes them.
 func (p *proc) noteLevels() {
 	level, version := p.d.Levels()
-	if w := p.w; w.k.Upgrade && !p.joined() && !w.refusesOldBuilds {
-		stored, _ := identity.ReadDescriptor(p.disk.mem, p.disk.root)
-		w.refusesOldBuilds = stored.Required || level > 0
+	w := p.w
+	if p.disk.known[0].highest() == 0 {
+		return
 	}
-	if w := p.w; version > w.reached && p.disk.known[0].highest() != 0 {
+	w.levelRose = w.levelRose || level == identity.Level
+	if version > w.reached {
 		w.reached = version
 		w.noteRiseDuringAdditions()
 	}
@@ -78,7 +112,7 @@ func (w *world) noteRiseDuringAdditions() {
 // outdated reports whether the cluster has risen beyond the node's build. That happens if a node is rolled back just
 // after it has shown its support. Its peers then refuse it.
 func (p *proc) outdated() bool {
-	return p.build < p.w.reached || p.oldBuild && p.w.refusesOldBuilds
+	return p.build < p.w.reached || p.lastRelease && p.w.levelRose
 }
 
 // leftBehind reports whether the version has risen beyond the build of a node that is no member. Without a handshake,
@@ -132,7 +166,7 @@ func (o *oracle) checkVersion(p *proc, s wire.Slot, version int) {
 func (w *world) checkUpgradeEnds() {
 	version := w.build
 	for _, p := range w.procs {
-		if !w.working(p) || p.oldBuild || p.holdsUpgrade() || slices.ContainsFunc(p.reps, func(r *replica) bool {
+		if !w.working(p) || p.holdsUpgrade() || slices.ContainsFunc(p.reps, func(r *replica) bool {
 			return r.member() != p.reps[0].member() // a node that is only in some groups is never ready
 		}) {
 			return
@@ -157,4 +191,4 @@ func (w *world) checkUpgradeEnds() {
 	}
 }
 
-func (p *proc) holdsUpgrade() bool { return p.w.k.Versions && p.build == 0 }
+func (p *proc) holdsUpgrade() bool { return p.lastRelease || p.w.k.Versions && p.build == 0 }

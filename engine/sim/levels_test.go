@@ -33,6 +33,25 @@ func TestAdmissionIsSimulated(t *testing.T) {
 	}
 }
 
+// TestRollingUpgrade checks that schedules start on the last release, go back to it, and raise the level in the end. A
+// cluster with the handshake would otherwise always start at the highest level.
+func TestRollingUpgrade(t *testing.T) {
+	want := []string{"nodes upgraded", "nodes taken back to the last release", "levels raised"}
+	for seed := uint64(1); len(want) > 0; seed++ {
+		if seed > 200 {
+			t.Fatalf("these events never occur: %q", want)
+		}
+		r := Run(Options{Seed: seed, Nodes: 3, Knobs: func(k *Knobs) {
+			k.Standing = true
+			k.Upgrade = true
+		}})
+		if r.Violation != nil {
+			t.Fatal(r.Violation)
+		}
+		want = slices.DeleteFunc(want, func(event string) bool { return r.Counts[event] > 0 })
+	}
+}
+
 // TestWrongHashIsNoticed sends a node a wrong hash. If nodes compared nothing, the property "hashes" could never fail.
 func TestWrongHashIsNoticed(t *testing.T) {
 	w, p := findLostVotes(1, true)

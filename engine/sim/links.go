@@ -48,15 +48,6 @@ func (k *Knobs) pickLinks(seed uint64, fill bool) {
 	k.Lease, k.ElectionTicks = k.Lease*time.Duration(ticks)/time.Duration(k.ElectionTicks), ticks
 }
 
-// holeTicks returns the hole timeout of a node that starts now. A node adds two measured round trips to it, but neither
-// end measures a link to the old build. In mode basic, no-ops could then win every slot before its value has arrived.
-func (w *world) holeTicks() int {
-	if w.k.Mode == paxos.ModeBasic && w.upgrading() {
-		return w.k.HoleTicks + int(2*w.k.RoundTrip/w.k.Tick)
-	}
-	return w.k.HoleTicks
-}
-
 // fillKnobs returns the settings of a schedule that fills the links of k.
 func fillKnobs(r *rand.Rand, k *Knobs, roundTrip time.Duration) Knobs {
 	f := Knobs{

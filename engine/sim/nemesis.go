@@ -451,7 +451,7 @@ func (n *nemesis) sendBogusFrame(p *proc) {
 	before := r.d.Status()
 	from := n.w.procs[(slices.Index(n.w.procs, p)+1)%n.w.k.Nodes].id
 	if p.joined() && n.w.k.Standing && before.Promised == 0 {
-		return // the node may await an invitation, and would take a frame without a handshake for an old build's
+		return // the node may await an invitation, and no frame reaches it before a handshake
 	}
 	far := wire.NewBallot(1<<31, from)
 	m := []wire.Message{

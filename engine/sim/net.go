@@ -257,12 +257,6 @@ type port struct {
 // RoundTrip returns a fixed estimate of the round-trip time, which a real transport would measure.
 func (t *port) RoundTrip(wire.NodeID) (time.Duration, bool) { return t.p.w.k.Delay, true }
 
-// ServesFollowers stands in for the handshake, in which an old build announces no newer frames.
-func (t *port) ServesFollowers(id wire.NodeID) (ok, known bool) {
-	peer := t.p.w.proc(id)
-	return peer != nil && !peer.oldBuild && !t.p.oldBuild, peer != nil
-}
-
 // Duplicates reports whether the network repeats Forward frames, which are the only ones for which the engine asks.
 func (t *port) Duplicates() bool { return !t.p.w.k.Forward }
 
@@ -352,10 +346,9 @@ func (t *port) join(to wire.NodeID, m *wire.Message) *wire.Buffer {
 	return f
 }
 
-// CarriesPieces stands in for the handshake, like ServesFollowers.
+// CarriesPieces reports whether the peer exists. The simulated network carries pieces to every node.
 func (t *port) CarriesPieces(id wire.NodeID) bool {
-	ok, _ := t.ServesFollowers(id)
-	return ok
+	return t.p.w.proc(id) != nil
 }
 
 // Serve implements transport.Transport.

@@ -114,7 +114,6 @@ func (w *world) pickChange(m *wire.Membership) (ch paxos.Change) {
 	all := m.All()
 	x := w.proc(pick(w.rng, all...).Node)
 	moved, hasMoved := w.moved(m)
-	upgrading := w.upgrading()
 	switch roll := w.rng.IntN(40); {
 	case x.lost || x.hasDamage() && w.chance(2):
 		ch.Remove = x.id
@@ -125,8 +124,7 @@ func (w *world) pickChange(m *wire.Membership) (ch paxos.Change) {
 	case roll == 0: // a move to the current address, which is valid with any quorum sizes
 		ch.Move = wire.Member{Node: x.id, Addr: x.addr}
 	case roll < 12 && len(all) < 6:
-		// Add no read replica during an upgrade, because the old build does not support them.
-		ch.Add, ch.ReadReplica = w.newcomer(m), w.chance(2) && !upgrading
+		ch.Add, ch.ReadReplica = w.newcomer(m), w.chance(2)
 		ch.ReadReplica = ch.ReadReplica && ch.Add.Node != 0
 	case roll < 18 && len(m.ReadReplicas) > 0:
 		ch.Promote = pick(w.rng, m.ReadReplicas...).Node
@@ -136,9 +134,7 @@ func (w *world) pickChange(m *wire.Membership) (ch paxos.Change) {
 	if ch.Promote != 0 && w.proc(ch.Promote).lost {
 		return paxos.Change{Remove: ch.Promote}
 	}
-	if ch.Remove != 0 && (len(all) == 1 || x.oldBuild) {
-		// Never remove the last node, or one that runs the old build. Once such a node has left group 1, the others can
-		// confirm the cluster UUID and will then reject it, although other groups may still need it.
+	if ch.Remove != 0 && len(all) == 1 {
 		return paxos.Change{}
 	}
 	return ch
@@ -312,7 +308,7 @@ func (p *proc) mayRecover() bool {
 	if !p.joined() && !w.votersChanged {
 		return true
 	}
-	highestLevel := w.k.Standing && !w.k.Upgrade
+	highestLevel := w.k.Standing
 	knowsPeers := p.joined() || w.k.Nodes > 1
 	return highestLevel && knowsPeers && !slices.ContainsFunc(w.oracles, func(o *oracle) bool {
 		prepare, accept := o.sizes(o.newest())

@@ -14,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/base/doubt"
+	levelOf "github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/internal/base/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -72,7 +73,7 @@ type proc struct {
 	build            int   // see levels.go
 	newestBuild      int   // the newest build that the node has ever run
 	reachedWhenAdded int   // world.reached when the node's addition to group 1 was complete
-	oldBuild         bool  // the node runs an old build, which has no identity handshake
+	lastRelease      bool  // the node stands for a build of the last release
 	duplicate        bool  // the process runs on a copy of the node's directory, at another address
 	foreign          bool  // the process has this node's ID but belongs to another cluster
 	copy             *proc // a second process that runs on a copy of this node's directory, or nil
@@ -150,7 +151,7 @@ func (p *proc) config(bootstrap bool) engine.Config {
 		SnapshotBytes: k.SnapshotBytes, RetainBytes: k.RetainBytes, AcceptTornTail: p.acceptTorn && !p.rejoin,
 		Rejoin: p.rejoin, Unattended: unattended, StrictTornTail: k.strict, StretchLog: p.w.o.Seed%3 == 0,
 		StateMachineVersion: p.build, HoldUpgrade: p.holdsUpgrade(), Logger: p.logger(),
-		KeepSlowLeader: !p.w.comparesSpeeds() || p.oldBuild,
+		KeepSlowLeader: !p.w.comparesSpeeds(),
 	}
 }
 
@@ -231,7 +232,7 @@ func (p *proc) start(bootstrap bool) {
 	p.watchStatus()
 	for _, r := range p.reps {
 		r.checkApplied()
-		if w.k.Jobs && !p.oldBuild {
+		if w.k.Jobs {
 			p.spawn(r.lead)
 		}
 	}
@@ -258,13 +259,13 @@ func (p *proc) driverConfig() engine.DriverConfig {
 		Salt:  w.rng.Uint64,
 		Go:    p.spawn, Wait: p.wait,
 		Core: func(c *paxos.Config) {
-			c.HoleTicks = w.holeTicks()
+			c.HoleTicks = w.k.HoleTicks
 			c.Alpha = w.k.Alpha
 			c.RetransmitTicks, c.StallTicks, c.PromiseBytes, c.ApplyLagMax = w.k.RetransmitTicks, w.k.StallTicks,
 				w.k.PromiseBytes, w.k.ApplyLagMax
 			c.SuspectTicks, c.SilenceTicks = w.k.Suspect, w.k.SilenceTicks
 			c.Prefer, c.HangTicks = w.preferred(), w.k.hangTicks()
-			c.Compares = w.o.Seed%4 != 0 // Sometimes disable log checksum comparison, as in a cluster with old builds.
+			c.Compares = true
 			if p.auxiliary() {
 				// An auxiliary node cannot discard any vote while a main node is permanently down, so give its log
 				// plenty of space. The tests of package paxos cover a full log.
@@ -278,6 +279,9 @@ func (p *proc) driverConfig() engine.DriverConfig {
 	}
 	if w.linksOutrunClients() { // padded reports at this pace would overfill a narrower link
 		hidden.In(&config).SpeedInterval = 2 * w.k.Tick // faults last too briefly for the default
+	}
+	if p.lastRelease {
+		hidden.In(&config).FirstLevel = levelOf.Highest - 1
 	}
 	hidden.In(&config).BatchInterval = w.k.cpuInterval
 	return config

@@ -24,8 +24,7 @@ func wantsProduction(seed uint64) bool {
 func (k *Knobs) isProduction() bool {
 	multi := k.Mode == paxos.ModeMulti && k.Learn == paxos.LearnOne
 	majority := k.Quorums == paxos.Quorums{} && len(k.Auxiliary) == 0
-	builtIn := k.Standing && !k.Upgrade
-	return multi && majority && builtIn && k.Fsync == always
+	return multi && majority && k.Standing && k.Fsync == always
 }
 
 // pickStrict sets Config.StrictTornTail in a sixth of the schedules that allow it.

@@ -269,7 +269,7 @@ func (p *proc) take(a remedy.Action, r remedy.Remedy) bool {
 			p.giveUp(r) // it needs Config.JoinVia, and would otherwise bootstrap a second cluster
 			break
 		}
-		if p.mayVote() && (!w.k.Standing || w.upgrading()) {
+		if p.mayVote() && !w.k.Standing {
 			return false // its damaged log has forgotten a promotion, and without the handshake it would vote as a new node
 		}
 		p.wipeAndBootstrap()

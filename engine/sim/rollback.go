@@ -73,7 +73,7 @@ func (p *proc) stopAnyhow() {
 func (n *nemesis) rollBack(p *proc) {
 	w := n.w
 	keep := func() {
-		if w.upgrading() || p.bootstraps {
+		if p.bootstraps {
 			return
 		}
 		p.earlier = append(p.earlier, p.snapshotVolume())
@@ -292,7 +292,7 @@ func (p *proc) remount() {
 // not end that recovery, except with very small quorums.
 func (p *proc) vouchByMistake() {
 	w := p.w
-	if w.o.Seed%2 == 0 || p.oldBuild || p.rejoin {
+	if w.o.Seed%2 == 0 || p.rejoin {
 		return
 	}
 	if w.k.needsAll() {

@@ -42,7 +42,7 @@ func TestOlderDirectories(t *testing.T) {
 func TestRolledBackReadReplica(t *testing.T) {
 	for _, c := range []struct{ added, changed, asNew bool }{{true, false, false}, {true, true, true}, {false, false, true}} {
 		w := leaseWorld(t)
-		w.k.Upgrade = true // in production, only a remedy does that
+		w.k.Standing = false // in production, only a remedy does that
 		p := w.proc(4)
 		for _, o := range w.oracles {
 			if c.added {
@@ -101,7 +101,7 @@ func TestVoteRepeatedAfterRecoveryCounts(t *testing.T) {
 func findLostVotes(groups int, identity bool) (*world, *proc) {
 	w := newWorld(Options{Seed: 1, Nodes: 3, Knobs: func(k *Knobs) {
 		k.Mode, k.Quorums, k.Groups, k.Standing = paxos.ModeMulti, paxos.Quorums{}, groups, identity
-		k.Drop, k.Corrupt, k.Late, k.Upgrade, k.Changes, k.Rollbacks = 0, 0, 0, false, false, false
+		k.Drop, k.Corrupt, k.Late, k.Changes, k.Rollbacks = 0, 0, 0, false, false
 	}})
 	w.start()
 	w.nemesis.over = true

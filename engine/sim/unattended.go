@@ -22,7 +22,7 @@ const unattendedStream = 0xa070
 // those clusters first grow by two voters and then keep their members, as most real ones do.
 func (k *Knobs) pickUnattended(seed uint64) {
 	r := rand.New(rand.NewPCG(seed, unattendedStream))
-	k.unattended = k.Standing && !k.Upgrade && r.IntN(3) > 0
+	k.unattended = k.Standing && r.IntN(3) > 0
 	mayGrow := k.Mode == paxos.ModeMulti && len(k.Auxiliary) == 0 && k.Nodes <= 3
 	if !k.unattended || !mayGrow || k.Changes || r.IntN(2) == 0 {
 		return

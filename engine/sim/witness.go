@@ -75,7 +75,7 @@ func (p *proc) watch(q *proc) {
 // savesAtOnce reports whether nothing keeps the process from recording what a handshake shows.
 func (p *proc) savesAtOnce() bool {
 	hasData := p.reps[0].applied > 0 || len(p.disk.known[0].votes) > 0
-	return !p.oldBuild && p.pausedUntil <= p.w.now && p.disk.filesFor == 0 && hasData
+	return p.pausedUntil <= p.w.now && p.disk.filesFor == 0 && hasData
 }
 
 // knowsVoter reports whether both nodes have applied a configuration in which they vote, and still do.

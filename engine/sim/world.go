@@ -86,9 +86,9 @@ type world struct {
 	oracles       []*oracle // indexed by group ID - 1
 	nemesis       nemesis
 
-	build            int  // the newest build (see levels.go)
-	reached          int  // the highest version that a node with data has stored
-	refusesOldBuilds bool // a node has stored that every member has the handshake
+	build     int  // the newest build (see levels.go)
+	reached   int  // the highest version that a node with data has stored
+	levelRose bool // a node with data has stored a level that the last release does not support
 
 	generation int      // number of times that the cluster was recovered as a new one (see refound.go)
 	oldUUIDs   []uint64 // the UUIDs of the earlier clusters
@@ -205,9 +205,6 @@ func newWorld(o Options) *world {
 		w.k.pickAdaptive(o.Seed)
 		w.k.pickStrict(o.Seed)
 		w.k.pickInterval(o.Seed)
-		if w.k.Upgrade { // the older build has no flow control
-			w.k.Bandwidth = max(w.k.Bandwidth, 100e6)
-		}
 		w.k.pickWorkloads(o.Seed)
 		w.k.pickMemory(o.Seed)
 		w.k.pickUnattended(o.Seed)
@@ -246,7 +243,7 @@ func (w *world) populate() {
 	}
 	w.net.init(w)
 	for _, id := range w.k.IDs[:w.k.Nodes] {
-		w.addProc(id).oldBuild = w.k.Upgrade
+		w.addProc(id).lastRelease = w.k.Upgrade
 	}
 	for i := range w.k.Clients {
 		w.clients = append(w.clients, newClient(w, i))

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -117,7 +118,7 @@ func (l *Loader) storeDescriptor(a *identity.Agreement) error {
 	}
 	if (l.Bootstrap || a.Amended) && l.Handshake || l.Bootstrap && !c.Join && !l.Rejoin && !l.Unattended && !l.Simulated {
 		// A handshake lowers it if the cluster has older builds. Without one, only a new cluster starts this high.
-		a.Stored.Level = identity.Level
+		a.Stored.Level = cmp.Or(l.FirstLevel, identity.Level)
 		a.Stored.Version = a.Version
 		a.Stored.Settled = !l.Handshake
 	}

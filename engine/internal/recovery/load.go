@@ -69,6 +69,9 @@ type Loader struct {
 	Host      Host
 	Log       *slog.Logger
 
+	// FirstLevel is the level of a new directory, or 0 for the highest. The simulator lowers it to imitate the last release.
+	FirstLevel int
+
 	// OpenLog sets these fields.
 	Descriptor     *identity.Agreement
 	SpelledQuorums paxos.Quorums // explicit sizes that were replaced by the default because they equal a majority
