@@ -92,7 +92,7 @@
 //   - For the benchmark, as parts of [Metrics]: [Activity], [ApplierTimes], [BatchWaits], [CommandStages], [Instances],
 //     [Takeovers] and [Tuning].
 //   - For the client and the command: [Welcome], [GroupsStatus], [GroupsMembers], [CheckStanding], [HasJoined],
-//     [PatientLogger], [RecoveryLevel] and [SnapshotMembers].
+//     [PatientLogger] and [SnapshotMembers].
 //
 // The protocol itself is in engine/paxos, the log in engine/wal, the network in engine/transport and the snapshot
 // format in engine/snapshot. docs/internals/architecture.md follows a command through the code.

@@ -89,11 +89,6 @@ func (h groupHost) Contact(id wire.NodeID, addr string, trial bool) {
 	h.g.node.addrs.Contact(h.g.id, id, addr, trial)
 }
 
-func (h groupHost) ServesFollowers(peer wire.NodeID) bool {
-	ok, _ := h.g.node.servesFollowers(peer)
-	return ok
-}
-
 func (h groupHost) Link(to wire.NodeID, now int64) flow.State      { return h.g.node.links.State(to, now) }
 func (h groupHost) DialState(to wire.NodeID) dial.State            { return h.g.node.dialState(to) }
 func (h groupHost) RoundTrip(to wire.NodeID) (time.Duration, bool) { return h.g.node.roundTrip(to) }
@@ -103,8 +98,6 @@ func (h groupHost) Displaced() wire.NodeID                   { return h.g.node.s
 func (h groupHost) HandedOver(to wire.NodeID, reason string) { h.g.node.speed.HandedOver(to, reason) }
 
 // The members.
-
-func (h groupHost) Level() int { return h.g.node.admission.Levels().Level }
 
 func (h groupHost) OwnMembers(m paxos.Memberships) paxos.Memberships {
 	return h.g.node.paxos(h.g.id).Own(m)
@@ -156,10 +149,8 @@ func (h groupHost) Joining(id wire.NodeID) bool { return h.g.node.sponsor.Waits(
 
 // The node's identity.
 
-func (h groupHost) EntryLevel() int       { return h.g.node.admission.EntryLevel() }
 func (h groupHost) AwaitsClearance() bool { return h.g.node.admission.AwaitsClearance() }
 func (h groupHost) NewlyInvited() bool    { return h.g.node.admission.NewlyInvited() }
-func (h groupHost) MayRollBack() bool     { return h.g.node.admission.MayRollBack() }
 func (h groupHost) Voted()                { h.g.node.admission.Voted() }
 func (h groupHost) Outdated(why string)   { h.g.node.admission.Outdated(why) }
 func (h groupHost) NeedsPeers() bool      { return h.g.node.admission.NeedsPeers() }
@@ -185,9 +176,3 @@ func (h groupHost) LearnedUUID(u apply.UUID) { h.g.node.admission.LearnedUUID(u.
 func (h groupHost) Up() []wire.NodeID { return h.g.node.monitor.Up() }
 
 func (h groupHost) NeedsHeartbeats() bool { return h.g.node.monitor.NeedsHeartbeats(&h.g.view) }
-
-// SupportQuiescence checks the peers' builds. Builds that predate read replicas would start an election when heartbeats
-// stop.
-func (h groupHost) SupportQuiescence(peers []wire.NodeID) bool {
-	return h.g.node.admission.WithoutReadReplicas(peers) == 0
-}

@@ -17,15 +17,12 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// RecoveryLevel is the cluster level from which a node recovers lost votes after any membership history.
-const RecoveryLevel = paxos.RecoveryLevel
-
 // ErrAlone is returned by Open when a single-node cluster is started with Config.Unattended on an empty data directory.
 // No peer exists that could tell a new node from one that has lost its data.
 var ErrAlone = recovery.ErrAlone
 
-// ErrMembersChanged is returned by Open when Config.Rejoin is set on a removed node, or after a membership change in a
-// cluster below level 3. The node cannot recover its vote, and must be replaced.
+// ErrMembersChanged is returned by Open when Config.Rejoin is set on a removed node. It cannot recover its vote, and
+// must be replaced.
 var ErrMembersChanged = recovery.ErrMembersChanged
 
 // ErrLogLost is returned by Open when Config.AcceptTornTail is set after Config.Rejoin has moved the log aside, or on

@@ -44,8 +44,7 @@ func (r *Replica) Blocked(blocked bool) { r.apply.blocked = blocked }
 // behind reports whether the state machine is too far behind for this replica to make a good leader.
 func (l *learner) behind() bool { return l.apply.slow || l.applyLags() }
 
-// behindFlag returns 1 if the state machine is behind, and otherwise 0, for use in a message. Older builds ignore the
-// flag and always send 0.
+// behindFlag returns 1 if the state machine is behind, and otherwise 0, for use in a message.
 func (l *learner) behindFlag() uint32 {
 	if l.behind() {
 		return behindBit

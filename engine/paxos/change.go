@@ -39,10 +39,6 @@ import (
 // nodes that are leaving and a joining node must together fit into a set of wire.NodesMax bits.
 const MembersMax = wire.NodesMax - 4
 
-// levelUnusedIDs is the level from which a configuration may list unused IDs. Older builds cannot decode the list, and
-// take every ID below the highest one for used.
-const levelUnusedIDs = 3
-
 // Change describes a membership change: adding a node, removing a node, promoting a read replica or changing a node's
 // address. It must request exactly one of these.
 type Change struct {
@@ -147,11 +143,6 @@ func (l *leader) mayChange() bool {
 	return l.members.stable() && l.learner.chosen >= l.barrier && l.inherited
 }
 
-// listsUnused reports whether the next configuration may list unused IDs.
-func (l *leader) listsUnused() bool {
-	return l.level >= levelUnusedIDs || len(l.members.current().Unused) > 0
-}
-
 // startChange begins the valid change ch, which leads to the configuration next.
 func (l *leader) startChange(ch Change, next wire.Membership) Outcome {
 	now := l.members.current()
@@ -203,7 +194,6 @@ func (l *leader) plan(ch Change) (next wire.Membership, err error) {
 	next = wire.Membership{Base: now.Slot, Last: now.Last}
 	n, all := len(now.Members), now.All()
 	known := func(n wire.NodeID) bool { return now.Has(n) || now.HasReadReplica(n) }
-	listsUnused := l.listsUnused()
 	asked := 0
 	for _, n := range [...]wire.NodeID{ch.Add.Node, ch.Remove, ch.Promote, ch.Move.Node} {
 		if n != 0 {
@@ -224,9 +214,6 @@ func (l *leader) plan(ch Change) (next wire.Membership, err error) {
 	case ch.Add.Node != 0 && now.Used(ch.Add.Node):
 		return refuse("node id %d may have been used before, and ids are never used again; the next free id is %d",
 			ch.Add.Node, now.Last+1)
-	case ch.Add.Node != 0 && ch.Add.Node < now.Last && !listsUnused:
-		return refuse("node id %d is below the highest id, which needs level %d: upgrade every member, or use id %d",
-			ch.Add.Node, levelUnusedIDs, now.Last+1)
 	case ch.Add.Node != 0 && len(all) >= MembersMax:
 		return refuse("the cluster already has %d members, and the limit is %d", len(all), MembersMax)
 	case ch.Remove != 0 && !known(ch.Remove):
@@ -240,9 +227,7 @@ func (l *leader) plan(ch Change) (next wire.Membership, err error) {
 		all = append(all, ch.Add)
 		next.Last = max(next.Last, ch.Add.Node)
 	}
-	if listsUnused {
-		next.Unused = now.UnusedAfter(ch.Add.Node)
-	}
+	next.Unused = now.UnusedAfter(ch.Add.Node)
 	slices.SortFunc(all, func(a, b wire.Member) int { return cmp.Compare(a.Node, b.Node) })
 	for _, m := range all {
 		if m.Node == ch.Move.Node {

@@ -1,7 +1,6 @@
 package paxos
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/paxbench/paxbench/wire"
@@ -85,10 +84,6 @@ func (l *leader) planCancel(id wire.NodeID) (wire.Membership, error) {
 	now := l.members.current()
 	if now.Used(id) {
 		return l.plan(Change{Remove: id})
-	}
-	if l.level < RecoveryLevel { // any change would keep all nodes from recovering lost votes (recovery_old.go)
-		return wire.Membership{}, &ChangeError{fmt.Sprintf("node %d is not a member, and cannot be cancelled until the "+
-			"cluster is upgraded: stop that node instead", id)}
 	}
 	return wire.Membership{Base: now.Slot, Last: max(now.Last, id), Members: slices.Clone(now.Members),
 		ReadReplicas: slices.Clone(now.ReadReplicas), Unused: now.UnusedAfter(id)}, nil

@@ -27,7 +27,6 @@ type audit struct {
 
 // checksums holds the log checksums that a replica compares with its peers.
 type checksums struct {
-	on         bool   // whether every member runs a version that can exchange checksums (wire.KindSum)
 	last       uint32 // checksum up to the end of the chosen prefix, or 0 if unknown
 	boundaries [boundariesKept]boundary
 	base       boundary // the slot of the snapshot, or the last one trimmed since
@@ -81,7 +80,7 @@ func (a *audit) trim(s wire.Slot) {
 // sendBoundary remembers and broadcasts the checksum at slot s, the end of an interval.
 func (a *audit) sendBoundary(s wire.Slot) {
 	a.checksums.boundaries[s/wire.ChainLength%boundariesKept] = boundary{s, a.checksums.last}
-	if a.checksums.on && a.members.voters.has(a.self) {
+	if a.members.voters.has(a.self) {
 		a.members.broadcast(&wire.Message{Kind: wire.KindSum, Slot: s, Round: uint64(a.checksums.last)}, 0)
 	}
 }
@@ -108,11 +107,5 @@ func (a *audit) compareChecksum(m *wire.Message) {
 	if m.Chain == 0 || own == 0 || own == m.Chain {
 		return
 	}
-	if i := a.index(m.From); a.checksums.on {
-		a.onSum(&wire.Message{From: m.From, Slot: m.Chosen, Round: uint64(m.Chain)}, i)
-		return
-	}
-	panic(diverged("node %d has learned different values than this node: "+
-		"the log checksum up to slot %d is %08x there and %08x here; one of the two must stay down: compare their logs",
-		m.From, m.Chosen, m.Chain, own))
+	a.onSum(&wire.Message{From: m.From, Slot: m.Chosen, Round: uint64(m.Chain)}, a.index(m.From))
 }

@@ -63,8 +63,8 @@ func TestChecksumAfterOlderSnapshot(t *testing.T) {
 	}
 }
 
-// TestChecksumInBeacons checks that a ModeBasic node stops when a peer's heartbeat carries a different log checksum. It
-// also checks that the node ignores a checksum for a slot that is not in its log.
+// TestChecksumInBeacons checks that a ModeBasic node starts a divergence check when a peer's heartbeat carries a
+// different log checksum, and that it ignores a checksum for a slot that is not in its log.
 func TestChecksumInBeacons(t *testing.T) {
 	c := newTestCluster(t, 3, Config{Mode: ModeBasic, Seed: 1})
 	defer c.close()
@@ -79,15 +79,10 @@ func TestChecksumInBeacons(t *testing.T) {
 	if r.learner.chosen != 3 || r.audit.checksums.last == 0 {
 		t.Fatalf("chosen %d, checksum %08x", r.learner.chosen, r.audit.checksums.last)
 	}
-	beacon := func(chosen wire.Slot, checksum uint32) (stops string) {
-		defer func() {
-			if x := recover(); x != nil {
-				stops = fmt.Sprint(x)
-			}
-		}()
+	beacon := func(chosen wire.Slot, checksum uint32) (doubt string) {
 		r.Step(&wire.Message{Kind: wire.KindHeartbeat, Group: 1, From: 1, Ballot: wire.NewBallot(1, 1), Slot: chosen,
 			Chosen: chosen, Chain: checksum})
-		return ""
+		return r.Status().Suspect
 	}
 	for _, fine := range []struct {
 		slot     wire.Slot
@@ -98,6 +93,6 @@ func TestChecksumInBeacons(t *testing.T) {
 		}
 	}
 	if s := beacon(3, r.audit.checksums.last^1); !strings.Contains(s, "up to slot 3") {
-		t.Errorf("a wrong checksum did not stop the node: %q", s)
+		t.Errorf("a wrong checksum did not start a divergence check: %q", s)
 	}
 }

@@ -101,7 +101,6 @@ type simCluster struct {
 	rotted   bool                 // some disk has lost durable records
 	time     int64                // simulated real time
 	asked    []leaseRead
-	level    int
 
 	intercept func(packet) // if set, it is called instead of handAsIs
 }
@@ -123,16 +122,6 @@ func newTestCluster(t testing.TB, n int, cfg Config) *simCluster {
 		c.start(nd)
 	}
 	return c
-}
-
-// setLevel tells all nodes the cluster's level.
-func (c *simCluster) setLevel(level int) {
-	c.level = level
-	for _, nd := range c.nodes {
-		if nd.r != nil {
-			nd.r.SetLevel(level)
-		}
-	}
 }
 
 // join starts a node that is not a member yet.
@@ -231,7 +220,6 @@ func (c *simCluster) start(nd *testNode) {
 	nd.proposed = map[wire.Slot]string{}
 	cfg.Fresh = nd.starts == 1 || c.told
 	nd.r = New(cfg, st)
-	nd.r.SetLevel(c.level)
 	if nd.r.c.Lease > 0 && c.told && nd.starts > 1 {
 		nd.r.lease.unknown = true
 	}

@@ -237,10 +237,6 @@ type Config struct {
 	// the old one was longer.
 	Lease, LeaseDrift int64
 
-	// Compares is set if every member understands the Sum messages that resolve log divergence (divergence.go).
-	// Replica.Compare enables the same behavior at run time.
-	Compares bool
-
 	// Spread enables leader balancing: when the nodes host many groups, each group prefers a different node as its
 	// leader (balance.go). It applies only to ModeMulti.
 	Spread bool

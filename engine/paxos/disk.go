@@ -67,8 +67,7 @@ const diskHung = 100
 // slowFactor is how many times longer than a quorum needs for a write a disk may take before it counts as stalled.
 const slowFactor = 4
 
-// diskReport returns the bits that describe our disk. They are 0 for a healthy disk, because older
-// builds take any bit to mean that the node should not lead.
+// diskReport returns the bits that describe our disk. They are 0 for a healthy disk.
 func (x *env) diskReport() (bits uint32) {
 	waited := x.disk.waited(x.now)
 	if waited >= diskHung*uint64(x.c.ElectionTicks) {

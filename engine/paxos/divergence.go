@@ -15,9 +15,6 @@ import (
 // starts a divergence check: it stops voting and leading, and asks all members for their checksum up to that slot. If a
 // majority agrees with it, it resumes, and the divergent replicas find out through their own checks. If a majority has
 // a different checksum, it stops. If no checksum can reach a majority, all replicas stop.
-//
-// Builds up to 994317a do not understand these messages. Until every member runs a newer build (see Compare), a replica
-// that sees a mismatch stops immediately.
 type divergence struct {
 	on       bool
 	slot     wire.Slot
@@ -37,9 +34,6 @@ func (e *DivergenceError) Error() string { return "BUG: paxos: " + e.Reason }
 func diverged(format string, args ...any) *DivergenceError {
 	return &DivergenceError{fmt.Sprintf(format, args...)}
 }
-
-// Compare tells the replica that every member understands the Sum messages that resolve log divergence.
-func (r *Replica) Compare() { r.audit.checksums.on = true }
 
 // replyRequested is a flag bit in the Round field of a checksum (KindSum) message. It asks the receiver to reply with
 // its own checksum.

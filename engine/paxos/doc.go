@@ -74,8 +74,7 @@
 //	             catchup.go: waiting for the future members; change_joiner.go: the caller's consent to a new voter
 //	recovery     vote_recovery.go: lost votes; startup.go: rolled-back directories; incarnation.go;
 //	             doubts.go: evidence of lost votes; recovery_poll.go: the poll before a request;
-//	             recovery_quorum.go: whose replies count; torn_tail.go: unfinished writes and copies;
-//	             level.go: what the members' builds support; recovery_old.go: the rules beside older builds
+//	             recovery_quorum.go: whose replies count; torn_tail.go: unfinished writes and copies
 //	audit        checksum.go: log checksums; divergence.go: resolving a mismatch
 //	reads        read.go: linearizable reads; read_index.go: reads on followers
 //	flow         link.go: resending and timeouts on slow or long links; lag.go: followers that lag
@@ -86,7 +85,8 @@
 //	auxiliaries  auxiliary.go: acceptors without a state machine
 //
 // All parts build on config.go, env.go (time, peers), output.go, log.go, ballot.go and quorum.go. state.go and retain.go
-// rebuild a replica from its records, and salvage.go rebuilds a group that has lost its quorum.
+// rebuild a replica from its records, with old_logs.go for those of early releases. salvage.go
+// rebuilds a group that has lost its quorum.
 //
 //	single/    single-decree Paxos, with each role as a small type
 //	conform/   a conformance suite for any implementation; conform/toy/ can make every classic mistake

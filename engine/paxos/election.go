@@ -155,12 +155,9 @@ func (e *election) onResign(m *wire.Message) (succeeds bool) {
 	if m.Ballot != e.ballot || e.leader != m.From {
 		return false
 	}
-	late := e.now-e.heard >= resignDelayTicks
 	e.leaderGone(m.From)
-	if m.Slot == 0 { // builds up to v0.7.0 may have a successor that they do not name
-		f := e.members.preferredLeader()
-		otherPreferred := f != 0 && f != m.From && f != e.c.Self
-		if late || otherPreferred {
+	if m.Slot == 0 { // the leader names no successor, so the preferred leader goes first
+		if f := e.members.preferredLeader(); f != 0 && f != m.From && f != e.c.Self {
 			e.deadline += 4 * uint64(e.c.HeartbeatTicks)
 		}
 		return false
@@ -183,6 +180,3 @@ func (e *election) notePreVote(from wire.NodeID) {
 		e.restart()
 	}
 }
-
-// resignDelayTicks is how long after the target of a transfer the builds up to v0.7.0 tell the other nodes.
-const resignDelayTicks = 6

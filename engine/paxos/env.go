@@ -14,9 +14,6 @@ type env struct {
 	now uint64 // current time in ticks
 	rng rng
 
-	level       int  // see Replica.SetLevel
-	mayRollBack bool // see Replica.SetMayRollBack
-
 	self  int           // this replica's index in nodes
 	nodes []wire.NodeID // all past, current and future members that we know; bit i of a nodeSet is nodes[i]
 	peers []peer        // indexed like nodes; our own entry is unused

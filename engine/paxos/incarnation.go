@@ -23,8 +23,7 @@ type incarnations struct {
 	order      []int                  // scratch space for the ascending method
 }
 
-// noNode marks an entry that is not a node's incarnation: a retry in a promise record, or bestEffortEntry in a message. An
-// older build ignores the entry, because it knows no such node.
+// noNode marks an entry that is not a node's incarnation: a retry in a promise record, or bestEffortEntry in a message.
 const noNode wire.NodeID = math.MaxUint32
 
 // recall sets node i's incarnation to the one loaded from disk. i may be a new index.

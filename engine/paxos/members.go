@@ -284,14 +284,13 @@ func (c Config) Founded(m *wire.Membership) bool {
 		slices.EqualFunc(m.Members, c.Nodes, func(m wire.Member, n wire.NodeID) bool { return m.Node == n })
 }
 
-// Afresh returns instructions for an operator on how to bring back a member whose data is unusable. Below RecoveryLevel,
-// they depend on the membership.
+// Afresh returns instructions for an operator on how to bring back a member whose data is unusable.
 func (r *Replica) Afresh() string { return r.members.remedy() }
 
 func (ms *membership) remedy() string {
 	m := &ms.newest().Membership
 	n := len(m.Members)
-	s := remedy.Running(ms.c.Self, m, ms.changed(), ms.level, meetsAll(n, ms.quorumsOf(n)))
+	s := remedy.Running(ms.c.Self, m, ms.changed(), meetsAll(n, ms.quorumsOf(n)))
 	return remedy.For(remedy.Case{Cause: remedy.Diverged, Situation: s}).First()
 }
 

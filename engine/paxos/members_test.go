@@ -81,27 +81,6 @@ func (c *simCluster) randomMove(rng *rand.Rand, leader *testNode) {
 	c.change(leader, Change{Move: wire.Member{Node: nd.id, Addr: addr}})
 }
 
-// TestAnswersRecoveryOnlyWithKnownMembers checks that a node does not reply to a recovery request if it has voted in a
-// slot whose configuration it does not know yet. The lost votes may be known only to the members of that configuration.
-func TestAnswersRecoveryOnlyWithKnownMembers(t *testing.T) {
-	r := New(Config{Cluster: testCluster, Group: 1, Self: 2, Nodes: []wire.NodeID{1, 2, 3}, Window: 2, Alpha: 4,
-		Fresh: true}, nil)
-	defer r.Close()
-	for i, v := range []struct {
-		slot    wire.Slot
-		replies bool
-	}{{2, true}, {4, true}, {5, false}} {
-		release(feed(r, wire.Message{Kind: wire.KindAccept, From: 1, Ballot: wire.NewBallot(1, 1), Slot: v.slot,
-			Value: testNoop(t)}))
-		run := wire.Incarnation{Node: 3, Number: uint64(i+1) << 32}
-		_, replies := answer(r, wire.Message{Kind: wire.KindHealRequest, From: 3, Slot: 1,
-			Incarnations: wire.AppendIncarnation(nil, run)}, wire.KindHealReply)
-		if replies != v.replies {
-			t.Errorf("with a vote in slot %d and Alpha 4: replied = %v, want the opposite", v.slot, replies)
-		}
-	}
-}
-
 // TestLeaderCountsItsOwnPromise elects a leader on its peers' promises, before it learns that its own promise is
 // durable. The leader must still count its own promise for a later membership change. Otherwise every change that needs
 // the leader in its quorum would fail until the next election.
@@ -240,8 +219,8 @@ func TestCandidateWithOldMembers(t *testing.T) {
 	}
 }
 
-// TestCandidateFindsChosenChange checks that a candidate that finds missed changes in phase 1 catches up even if no
-// peer sends it the current members, as with an older build. The quorum of the members in between is gone for good.
+// TestCandidateFindsChosenChange checks that a candidate that finds missed changes in phase 1 catches up even if the
+// messages with the current members are lost. The quorum of the members in between is gone for good.
 func TestCandidateFindsChosenChange(t *testing.T) {
 	c := newTestCluster(t, 3, Config{Seed: 1, Window: 2, Alpha: 2})
 	defer c.close()

@@ -210,7 +210,7 @@ func (r multi) listen(m *wire.Message) {
 		r.peers[from].promised = max(r.peers[from].promised, m.Ballot)
 	}
 	// A HeartbeatAck would confirm reads and grant a lease. This reply only shows that the leader has the right address.
-	if m.Kind == wire.KindHeartbeat && r.level >= RecoveryLevel && !r.mayRollBack && !r.members.fixed {
+	if m.Kind == wire.KindHeartbeat && !r.members.fixed {
 		r.send(m.From, &wire.Message{Kind: wire.KindPresent, Ballot: m.Ballot, Round: m.Round}, 0)
 	}
 }

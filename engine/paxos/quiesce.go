@@ -96,7 +96,7 @@ func (r *Replica) Rested(ticks uint64, up []wire.NodeID) {
 }
 
 // repeatResignTicks is the interval at which a former leader repeats its Resign while it knows of no successor.
-const repeatResignTicks = 2 * resignDelayTicks
+const repeatResignTicks = 12
 
 // repeatResignTick tells quiescent followers again that this replica no longer leads. The first message may have been
 // lost, and the followers would not notice by themselves while this node is up.

@@ -112,7 +112,7 @@ func oneOf[T any](rng *rand.Rand, list ...T) T { return list[rng.IntN(len(list))
 func randomCluster(t testing.TB, v variant, seed uint64, rng *rand.Rand) *simCluster {
 	nodes := oneOf(rng, 3, 3, 4, 5, 5, 5, 5, 1+rng.IntN(5))
 	cfg := Config{
-		Mode: v.mode, Alpha: oneOf(rng, 0, 0, 16), Window: 1 + rng.IntN(8), Seed: seed, Compares: true,
+		Mode: v.mode, Alpha: oneOf(rng, 0, 0, 16), Window: 1 + rng.IntN(8), Seed: seed,
 		HeartbeatTicks: 1, ElectionTicks: 4 + rng.IntN(8), RetransmitTicks: 2 + rng.IntN(6), StallTicks: 10 + rng.IntN(20),
 		HoleTicks: 3 + rng.IntN(8), HangTicks: 12 + rng.IntN(20), SilenceTicks: oneOf(rng, 0, 4),
 		PromiseBytes: oneOf(rng, 1, 200, 1<<20), AheadBytesMax: oneOf[int64](rng, 0, 0, 200, 1000),
@@ -130,7 +130,6 @@ func randomCluster(t testing.TB, v variant, seed uint64, rng *rand.Rand) *simClu
 		c.randomAuxiliary(seed)
 	}
 	c.random = true
-	c.setLevel(oneOf(rng, 0, RecoveryLevel, RecoveryLevel))
 	if cfg.Alpha != 0 && c.cfg.Fixed() == "" && (!v.changes || rng.IntN(3) == 0) {
 		c.readReplica() // adding a read replica must not prevent a member from recovering later
 	}

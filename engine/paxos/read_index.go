@@ -23,7 +23,6 @@ type followerReads struct {
 	leader   wire.NodeID    // the node that the pending reads rely on
 	sent     uint64         // tick at which a request was last sent or repeated
 	trip     uint64         // ticks that the last request took to be answered, or to fail
-	serial   uint64         // until this tick, only one request is in flight at a time
 }
 
 type indexRequest struct {
@@ -41,7 +40,7 @@ const readIndexTimeoutsMin, readIndexTimeoutsMax = 2, 32
 // Output().Reads, as for Read. The read fails if the leader changes or does not reply.
 //
 // The token identifies the request to the leader. The caller must never use a token twice, even across restarts, or a
-// delayed reply could confirm a later read. The caller must also know that the leader's build supports the request.
+// delayed reply could confirm a later read.
 func (r *Replica) ReadIndex(token uint64) Outcome {
 	r.begin()
 	f := &r.followerReads
@@ -89,7 +88,7 @@ func (f *followerReads) request() {
 	switch {
 	case len(f.tokens) == 0:
 		return
-	case n == 0 || f.requests[n-1].covers < len(f.tokens) && n < ReadIndexWindow && f.now >= f.serial &&
+	case n == 0 || f.requests[n-1].covers < len(f.tokens) && n < ReadIndexWindow &&
 		f.now-f.requests[n-1].first > f.trip/ReadIndexWindow:
 		f.requests = append(f.requests, indexRequest{len(f.tokens), f.now})
 	case f.now-f.sent < uint64(f.c.RetransmitTicks):
@@ -120,9 +119,6 @@ func (r multi) onReadIndexAck(m *wire.Message) {
 	})
 	if i < 0 || m.From != f.leader {
 		return
-	}
-	if i > 0 { // a leader of build 89d753ca drops a request when the next arrives, so more requests only delay the reads
-		f.serial = f.now + readIndexTimeoutsMax*uint64(r.c.ElectionTicks)
 	}
 	f.trip = f.now - f.requests[i].first
 	f.finish(f.requests[i].covers, ReadReady{Slot: m.Slot, Ballot: m.Ballot, OK: true})

@@ -13,9 +13,9 @@ import (
 
 const counterUnit = 1 << 32 // the lowest incarnation with counter 1
 
-// doubting returns a node of a new cluster at RecoveryLevel, which has just started with the given evidence.
+// doubting returns a node of a new cluster, which has just started with the given evidence.
 func doubting(t *testing.T, cluster string, id wire.NodeID, e doubt.Evidence) (*Replica, *recovery) {
-	r := played(t, "cluster "+cluster+"; level to=3").c.node(id).r
+	r := played(t, "cluster "+cluster).c.node(id).r
 	var st State
 	st.doubts.add(e, "test")
 	r.begin()
@@ -190,7 +190,6 @@ func TestInitialMembersGoOnlyToAJoiner(t *testing.T) {
 		"after a change": func(rc *recovery) { rc.members.current().Slot = 4 },
 		"unknown":        func(rc *recovery) { rc.members.current().nodes = 0 },
 		"to a member":    func(rc *recovery) { rc.members.current().nodes = 7 },
-		"a lower level":  func(rc *recovery) { rc.level-- },
 	} {
 		r, rc := doubting(t, "nodes=2", 1, 0)
 		rc.members.announce([]wire.Member{{Node: 3}})
@@ -205,7 +204,6 @@ func TestInitialMembersGoOnlyToAJoiner(t *testing.T) {
 	for name, change := range map[string]func(*recovery, *wire.Membership){
 		"":               func(*recovery, *wire.Membership) {},
 		"not recovering": func(rc *recovery, _ *wire.Membership) { rc.state = recoveryState{} },
-		"a lower level":  func(rc *recovery, _ *wire.Membership) { rc.level-- },
 		"known already":  func(rc *recovery, _ *wire.Membership) { rc.members.current().nodes = 1 },
 		"a later one":    func(_ *recovery, m *wire.Membership) { m.Slot, m.From = 4, 9 },
 		"too large":      func(_ *recovery, m *wire.Membership) { *m = *membershipOf(0, append(most, 99)...) },
@@ -244,8 +242,6 @@ func TestEveryIncarnationIsStored(t *testing.T) {
 	expect(t, "known without node 3", r.incarnations.knownTo(&wire.Message{Incarnations: stampOf(counterUnit, 1)}, 0b111), false)
 	expect(t, "known once node 1 is removed", r.incarnations.knownTo(knowsThird, 0b110), true)
 	expect(t, "nodes that have stored them", r.proposer.leading.storedIncarnations(), 0b010)
-	r.level--
-	expect(t, "the same below the level", r.proposer.leading.storedIncarnations(), ^nodeSet(0))
 }
 
 // TestStartupCheckWaitsForEachVoter checks that the first voter is awaited too, that a non-voter is not, and that only the
@@ -282,16 +278,11 @@ func TestOwnIncarnationDuringRecovery(t *testing.T) {
 	expect(t, "adopted while the last record is written", r.incarnations.own(), vouchJump+1)
 	expect(t, "the record that ends the recovery", rc.state.lsn, r.disk.lsn)
 
-	for _, c := range []struct {
-		fresh    bool
-		level    int
-		recovers bool
-	}{{true, RecoveryLevel, false}, {false, RecoveryLevel - 1, false}, {false, RecoveryLevel, true}} {
+	for _, fresh := range []bool{true, false} {
 		r, rc = doubting(t, "nodes=3; join", 4, 0)
-		r.c.Fresh = c.fresh
-		r.level = c.level
+		r.c.Fresh = fresh
 		rc.onOwnIncarnation(counterUnit, &wire.Message{})
-		expect(t, fmt.Sprintf("a non-voter with %+v", c), rc.state != recoveryState{}, c.recovers)
+		expect(t, fmt.Sprintf("a non-voter recovers, with Fresh %v", fresh), rc.state != recoveryState{}, !fresh)
 	}
 }
 
@@ -475,11 +466,9 @@ func TestHighestNodeIDRecoversInFull(t *testing.T) {
 	expect(t, "verdict", r.recovery.state.verdict, doubt.Damaged)
 }
 
-// TestAuxiliaryAnswersBelowTheLevel checks a node that votes far above its chosen prefix, in a cluster whose members are fixed.
-func TestAuxiliaryAnswersBelowTheLevel(t *testing.T) {
+// TestTrimmedSlotsAreSkippedForAnAuxiliary checks the first node too, whose index is 0.
+func TestTrimmedSlotsAreSkippedForAnAuxiliary(t *testing.T) {
 	r := played(t, "cluster nodes=3 window=1 alpha=2 aux=(3)").c.node(3).r
-	r.log.ensure(9)
-	expect(t, "may answer", r.recovery.mayAnswer(), true)
 	r.learner.trimmed = 5
 	r.aux.self = false
 	r.aux.nodes = 1

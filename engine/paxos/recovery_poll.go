@@ -10,8 +10,7 @@ import (
 // outdates an intact log. So a recovering replica first polls its peers, which changes nothing, much as a candidate holds
 // a pre-vote. It sends its request once those that answer could complete the recovery.
 //
-// The poll repeats the question of the startup check (startup.go), with flags in Round. A build up to 801ef620 echoes
-// Round unchanged, and so counts as intact.
+// The poll repeats the question of the startup check (startup.go), with flags in Round.
 const (
 	roundPoll    = 1 << 63 // the sender of the Back is recovering
 	roundDoubted = 1 << 62 // with roundPoll: the sender of the Seen does not count toward a recovery quorum
@@ -68,7 +67,7 @@ func (rc *recovery) onPoll(m *wire.Message, from int, passive bool) {
 	// A peer that has yet to learn the members could count a quorum of an earlier, smaller configuration.
 	missedChange := m.Chosen+1 < rc.members.current().From
 	round := m.Round
-	if passive || missedChange || !rc.mayAnswer() {
+	if passive || missedChange {
 		round |= roundDoubted
 	} else {
 		rc.sendInitialMembers(from)
@@ -119,9 +118,6 @@ func (rc *recovery) couldFinish() bool {
 	answering, intact := rc.polled()
 	if rc.state.tornTail() && rc.enoughAtBestEffort(answering, intact) {
 		return true
-	}
-	if rc.members.current().nodes == 0 { // an older build names the initial members only in reply to a request
-		return intact != 0
 	}
 	return rc.countMembers(intact) >= rc.quorum()
 }

@@ -18,7 +18,6 @@ import (
 //  4. A candidate gives up when another configuration takes effect (Replica.membersInForce). It could otherwise count a
 //     forgotten promise without ever hearing from a node that knows of the recovery.
 //
-// Every member must follow these rules, so they need RecoveryLevel. recovery_old.go has the rule for lower levels, and
 // engine/sim/explore/recovery.pml has a model.
 
 // quorum returns the number of peers that must reply to a recovery request. They must include a node of every quorum
@@ -26,14 +25,14 @@ import (
 func (rc *recovery) quorum() int {
 	c := rc.members.current()
 	n, q := c.nodes.size(), Quorums{c.prepare, c.accept, c.fast}
-	if n == 2 && c.nodes.has(rc.self) && rc.level >= RecoveryLevel {
+	if n == 2 && c.nodes.has(rc.self) {
 		return meetsAll(n, q) // every recovery asks the same peer
 	}
 	return recoveryQuorum(n, q, rc.c.Mode)
 }
 
 // HealQuorum returns the size of a recovery quorum: the number of other initial members that must reply to guarantee
-// that one of them knows of any vote that this replica has lost. From RecoveryLevel on, one is enough in a cluster of two.
+// that one of them knows of any vote that this replica has lost. A cluster of two needs only the peer.
 func (c Config) HealQuorum() int {
 	return recoveryQuorum(len(c.Nodes), c.Quorums.of(len(c.Nodes)), c.Mode)
 }
@@ -91,14 +90,14 @@ func (rc *recovery) coversChanges(found []foundVote) bool {
 // sendInitialMembers tells recovering node i the initial configuration, if that is still in effect and i is joining. No slot
 // holds that configuration, so the node could not learn whose replies it needs.
 func (rc *recovery) sendInitialMembers(i int) {
-	if c := rc.members.current(); c.Slot == 0 && c.nodes != 0 && !c.nodes.has(i) && rc.level >= RecoveryLevel {
+	if c := rc.members.current(); c.Slot == 0 && c.nodes != 0 && !c.nodes.has(i) {
 		rc.members.sendConfiguration(rc.nodes[i], c)
 	}
 }
 
 // lacksInitialMembers reports whether this replica is recovering and does not know the configuration in effect.
 func (rc *recovery) lacksInitialMembers() bool {
-	return rc.state.on() && rc.level >= RecoveryLevel && rc.members.current().nodes == 0
+	return rc.state.on() && rc.members.current().nodes == 0
 }
 
 // adoptInitialMembers takes the initial configuration from a member's message, as it would from a snapshot.
@@ -131,16 +130,11 @@ func (rc *recovery) checkStuck() {
 	}
 	members := rc.members.current().nodes
 	left := (members &^ rc.state.others).without(rc.self).size()
-	var why string
-	switch {
-	case rc.members.changeForbidsRecovery():
-		why = "the membership has changed since bootstrap, so this node cannot recover its votes until every member is upgraded"
-	case members.size() > 1 && left < rc.quorum(): // with fewer members, it may be catching up with a cluster that has grown
-		why = fmt.Sprintf("%d of %d nodes may have lost votes, but recovery needs %d other nodes with intact logs",
-			members.size()-left, members.size(), rc.quorum())
-	default:
+	if members.size() <= 1 || left >= rc.quorum() { // with one member, it may be catching up with a cluster that has grown
 		return
 	}
+	why := fmt.Sprintf("%d of %d nodes may have lost votes, but recovery needs %d other nodes with intact logs",
+		members.size()-left, members.size(), rc.quorum())
 	rc.state.stuck = true
 	rc.event(Event{Kind: EventCannotHeal, Reason: why})
 }
@@ -148,7 +142,7 @@ func (rc *recovery) checkStuck() {
 // storedIncarnations returns the nodes that have stored the members' incarnations since the change in progress began. This replica had
 // stored those that it knew then by changing.mark.
 func (l *leader) storedIncarnations() nodeSet {
-	if l.level < RecoveryLevel || l.incarnations.knownTo(&wire.Message{}, l.members.current().all()) {
+	if l.incarnations.knownTo(&wire.Message{}, l.members.current().all()) {
 		return ^nodeSet(0)
 	}
 	return l.change.stored.with(l.self)

@@ -10,7 +10,7 @@ import (
 
 // A candidate that skipped a configuration could count a promise that its node has forgotten (rule 4).
 func TestCandidateGivesUpAfterChange(t *testing.T) {
-	c := played(t, "cluster nodes=4 window=2 alpha=2; level to=3; elect node=1; run ticks=10; isolate node=3; "+
+	c := played(t, "cluster nodes=4 window=2 alpha=2; elect node=1; run ticks=10; isolate node=3; "+
 		"change node=1 remove=4; run ticks=10; heal").c
 	r := c.node(3).r
 	r.begin()
@@ -74,7 +74,7 @@ func TestJoinerWaitsOutItsGrant(t *testing.T) {
 // that so without a majority.
 func TestRecoveryQuorumSizes(t *testing.T) {
 	for nodes, want := range map[int]int{2: 1, 3: 2, 4: 3, 5: 3, 6: 4} {
-		c := played(t, fmt.Sprintf("cluster nodes=%d; level to=3", nodes)).c
+		c := played(t, fmt.Sprintf("cluster nodes=%d", nodes)).c
 		if got := c.node(1).r.recovery.quorum(); got != want {
 			t.Errorf("%d nodes: %d replies are enough, want %d", nodes, got, want)
 		}
@@ -105,7 +105,7 @@ func TestPresentMustAnswerTheMove(t *testing.T) {
 		"an earlier round": {3, func(m *wire.Message) { m.Round-- }, false},
 		"another ballot":   {3, func(m *wire.Message) { m.Ballot = wire.NewBallot(1, 2) }, false},
 	} {
-		r := played(t, "cluster nodes=3; level to=3; elect node=1; run ticks=5; change node=1 move=3 addr=b").c.node(1).r
+		r := played(t, "cluster nodes=3; elect node=1; run ticks=5; change node=1 move=3 addr=b").c.node(1).r
 		l := r.proposer.leading
 		m := wire.Message{Kind: wire.KindPresent, Ballot: l.election.ballot, Round: l.round}
 		c.change(&m)

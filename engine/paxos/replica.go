@@ -87,8 +87,7 @@ func assemble(c Config, st *State) *Replica {
 	r.mode = newMode(r) // newMode modifies r.ballots and r.members
 	r.incarnations = incarnations{env: &r.env, remembered: st.incarnations}
 	r.election = election{env: &r.env, members: &r.members, lease: &r.lease}
-	r.audit = audit{env: &r.env, log: &r.log, members: &r.members, election: &r.election, host: r,
-		checksums: checksums{on: c.Compares}}
+	r.audit = audit{env: &r.env, log: &r.log, members: &r.members, election: &r.election, host: r}
 	r.learner = learner{
 		env: &r.env, log: &r.log, ballots: &r.ballots, members: &r.members, election: &r.election, audit: &r.audit,
 		mode:   r.mode,
@@ -383,7 +382,7 @@ func (r *Replica) contactDropped(i int) {
 }
 
 func (r *Replica) membersInForce() {
-	if r.election.role == Preparing && r.level >= RecoveryLevel { // rule 4 in recovery_quorum.go
+	if r.election.role == Preparing { // rule 4 in recovery_quorum.go
 		r.proposer.stepDown("the members have changed")
 	}
 	if l := r.proposer.leading; l != nil {

@@ -14,10 +14,6 @@ func (s *State) Retain(m Mode) {
 	s.older, s.reloads = &slotLog{ring: make([]entry, ringMin), floats: true}, m == ModeMulti
 }
 
-// OlderBuild notes that a build up to f9f75f0a may have written the last records. The slots before the snapshot are then
-// trimmed.
-func (s *State) OlderBuild() { s.doubtful = true }
-
 // loadOlder keeps the value of a slot that the snapshot covers.
 func (s *State) loadOlder(r *wire.Record) {
 	l := s.older
@@ -37,10 +33,9 @@ func (s *State) loadOlder(r *wire.Record) {
 	l.put(l.ensure(r.Slot), r.Frame.Retain(), r.Ballot)
 }
 
-// proven reports whether the records show that each untrimmed slot up to the snapshot holds its chosen value. Builds up
-// to f9f75f0a wrote promise records without regard to that. Their own snapshots have no checksum, but a peer's may.
+// proven reports whether the records show that each untrimmed slot up to the snapshot holds its chosen value.
 func (s *State) proven() bool {
-	return s.trimmed >= s.snapshot || s.recorded >= s.snapshot && s.checksum != 0 && !s.doubtful
+	return s.trimmed >= s.snapshot || s.recorded >= s.snapshot && !s.mayBeOldLog()
 }
 
 // retain moves the slots before the snapshot into the log, as far back as it has no gap, and returns the last slot that

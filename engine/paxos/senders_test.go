@@ -8,7 +8,7 @@ import (
 
 // withoutNode4 starts a cluster of four nodes, and has its leader, node 1, remove node 4.
 func withoutNode4(t *testing.T) *simCluster {
-	c := newTestCluster(t, 4, Config{Window: 2, Alpha: 2, Seed: 1, Compares: true})
+	c := newTestCluster(t, 4, Config{Window: 2, Alpha: 2, Seed: 1})
 	tr := &trace{c: c, quiet: true}
 	tr.elect(t, c.node(1))
 	tr.change(t, Change{Remove: 4})

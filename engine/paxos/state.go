@@ -18,12 +18,13 @@ type State struct {
 	told     announcement
 	snapshot wire.Slot
 	checksum uint32    // the log checksum up to snapshot, or 0
-	doubtful bool      // see OlderBuild
 	trimmed  wire.Slot // the highest slot in a trim record
 	recorded wire.Slot // the highest chosen prefix in a promise record
 	older    *slotLog  // the slots up to snapshot, or nil if they are not kept (retain.go)
 	reloads  bool      // older has only an index
 	stream   streaming
+
+	olderBuild bool // see OlderBuild
 
 	doubts       doubts
 	incarnations map[wire.NodeID]uint64

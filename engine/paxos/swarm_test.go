@@ -49,7 +49,7 @@ const (
 
 func newSwarm(c *simCluster, v variant, rng *rand.Rand) *swarm {
 	s := &swarm{simCluster: c, rng: rng, fates: map[wire.Kind]fate{}, late: make([][]packet, wire.KindForward), turnover: oneOf(rng, 10, 30, 100), loss: oneOf(rng, 0, 0, 2, rng.IntN(20)),
-		overloads: oneOf(rng, 0, 30, 100), pauses: rng.IntN(5) > 0, term: oneOf(rng, 0, 30, 100, 100, 300), rots: (!v.changes || c.level >= RecoveryLevel) && rng.IntN(2) == 0}
+		overloads: oneOf(rng, 0, 30, 100), pauses: rng.IntN(5) > 0, term: oneOf(rng, 0, 30, 100, 100, 300), rots: rng.IntN(2) == 0}
 	misused := oneOf(rng, 0, 10, 30) // percentage of the kinds
 	share := func(percents ...int) int {
 		if s.chance(misused) {
@@ -288,7 +288,7 @@ func (s *swarm) batch(nd *testNode) {
 // mayLoseVotes reports whether one more node can enter recovery without halting the cluster.
 func (s *swarm) mayLoseVotes(nd *testNode) bool {
 	voters := len(s.configs[len(s.configs)-1].Members)
-	return s.rots && (!nd.joined || s.level >= RecoveryLevel) && s.recoveringNodes() < voters-s.quorum()
+	return s.rots && s.recoveringNodes() < voters-s.quorum()
 }
 
 func (s *swarm) crashNode(nd *testNode) {

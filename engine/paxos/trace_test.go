@@ -22,13 +22,11 @@ import (
 //	cluster nodes=N [OPTION...]      start N replicas; the options are window=W, alpha=A, mode=M, backoff=B,
 //	                                 learn=L, p1=N, p2=N, fast=N, aux=(I,...), prefer=I, silence=TICKS,
 //	                                 suspect=TICKS, lease=UNITS, drift=UNITS, promise-bytes=B, promise-total=B,
-//	                                 log-bytes=B, ahead-bytes=B, spread and compares
+//	                                 log-bytes=B, ahead-bytes=B and spread
 //	tick node=I [count=K]            tick node I K times
 //	poll node=I                      tick recovering node I, and deliver its poll and the answers without printing them
 //	run ticks=K [quiescent=N]        tick every node but N and then settle, K times
 //	wait ticks=K                     like run, but no disk completes a write
-//	level to=N                       tell all nodes the cluster's level, which is 0 at first
-//	may-roll-back is=0|1             tell the running nodes whether a member could return to a lower level
 //	invite node=I                    tell node I that a leader has confirmed that it is not a voter
 //	trip ticks=K                     tell all nodes the round-trip time
 //	link node=I peer=J [backlog=B] [trip=K] [busy] [degraded]
@@ -191,21 +189,13 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 			Learn:     learnArg(d),
 			Auxiliary: nodesArg(t, d, "aux"), SuspectTicks: arg("suspect", 0), SilenceTicks: arg("silence", 0),
 			Quorums: Quorums{arg("p1", 0), arg("p2", 0), arg("fast", 0)}, Lease: int64(arg("lease", 0)),
-			LeaseDrift: int64(arg("drift", 0)), Compares: d.HasArg("compares"),
-			Prefer: wire.NodeID(arg("prefer", 0)), Spread: d.HasArg("spread"),
+			LeaseDrift: int64(arg("drift", 0)),
+			Prefer:     wire.NodeID(arg("prefer", 0)), Spread: d.HasArg("spread"),
 		})
 		tr.c.trace = tr
 	case "tick":
 		for range arg("count", 1) {
 			tr.c.tick(nd)
-		}
-	case "level":
-		tr.c.setLevel(arg("to", 0))
-	case "may-roll-back":
-		for _, nd := range tr.c.nodes {
-			if nd.r != nil {
-				nd.r.SetMayRollBack(arg("is", 0) == 1)
-			}
 		}
 	case "invite":
 		nd.r.SetNewlyInvited(true)

@@ -149,7 +149,7 @@ func (rc *recovery) noteIncarnations(m *wire.Message) {
 			rc.host.peerForgot(i)
 		}
 	}
-	if !rc.incarnations.recorded && rc.level >= RecoveryLevel { // a Promise must show what we have stored; see storedIncarnations
+	if !rc.incarnations.recorded { // a Promise must show what we have stored; see storedIncarnations
 		rc.acceptor.renew()
 	}
 }
@@ -161,12 +161,10 @@ func (rc *recovery) onOwnIncarnation(number uint64, m *wire.Message) {
 	switch {
 	case own != 0 && counter == own>>32 && (!rc.state.on() || rc.state.lsn != 0):
 		rc.adoptIncarnation(number)
-	case rc.c.Join && !rc.state.on() && !rc.members.voters.has(rc.self) &&
-		(rc.c.Fresh || rc.newlyInvited || rc.level < RecoveryLevel):
+	case rc.c.Join && !rc.state.on() && !rc.members.voters.has(rc.self) && (rc.c.Fresh || rc.newlyInvited):
 		// A read replica that has started over on an empty directory simply adopts its earlier incarnation number,
 		// because it has no votes to lose. It knows that only if it has created the directory or was invited since it
-		// started. Otherwise it could be a voter that was rolled back to before its promotion. Below RecoveryLevel, the
-		// identity handshake detects that by its start count.
+		// started. Otherwise it could be a voter that was rolled back to before its promotion.
 		rc.adoptIncarnation(number)
 	case !rc.state.on(), rc.neverRequested(number):
 		rc.lacksRecords(fmt.Sprintf("node %d knows a later incarnation of this node, so this data directory is an older copy", m.From))
@@ -225,7 +223,7 @@ func (r *Replica) SetNewlyInvited(invited bool) { r.recovery.newlyInvited = invi
 
 // tick polls the peers, or resends requests that have had no reply.
 func (rc *recovery) tick() {
-	if (rc.state.tornTail() || rc.level >= RecoveryLevel) && rc.now%uint64(rc.c.HeartbeatTicks) == 0 {
+	if rc.now%uint64(rc.c.HeartbeatTicks) == 0 {
 		rc.learnWithoutLeader()
 	}
 	switch {
@@ -240,7 +238,7 @@ func (rc *recovery) tick() {
 		rc.tryFinish()
 		rc.askAgain()
 	}
-	if rc.learner.chosen > 0 && rc.state.lsn == 0 { // a node without data knows neither the members nor the level
+	if rc.learner.chosen > 0 && rc.state.lsn == 0 { // a node without data does not know the members
 		rc.checkStuck()
 	}
 	if rc.state.lsn == 0 {
@@ -341,7 +339,7 @@ func (rc *recovery) leaderServes(n wire.NodeID) bool {
 	if leader == 0 || leader == n || rc.aux.nodes != 0 {
 		return false
 	}
-	return rc.c.Mode == ModeMulti && rc.level >= RecoveryLevel
+	return rc.c.Mode == ModeMulti
 }
 
 // near reports whether the recovering sender of m is nearly caught up, so that the slots it lacks fit into a recovery
@@ -363,7 +361,7 @@ func (rc *recovery) onHealRequest(m *wire.Message, from int) {
 	}
 	rc.election.notePassive(m.From)
 	rc.sendInitialMembers(from)
-	rc.reply(m, from, rc.mayAnswer())
+	rc.reply(m, from, true)
 }
 
 // reply answers the recovery request m. Unless intact is set, it does so only if the sender accepts a best-effort reply.

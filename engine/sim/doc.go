@@ -82,9 +82,8 @@
 // The operator sees a node's error or status, and takes the first possible step that package remedy advises. If that is
 // to wait or to start again, the cluster must come back by itself.
 //
-// Below the highest level, a node that has lost data cannot recover once the voters have changed (proc.mayRecover). The
-// operator then removes it or leaves it down, and requests only changes that leave every configuration with enough intact
-// nodes.
+// A few nodes cannot recover lost data, such as one that forms a quorum alone (proc.mayRecover). The operator then removes
+// such a node or leaves it down, and requests only changes that leave every configuration with enough intact nodes.
 //
 // The fault phase lasts 0.5 to 3 seconds of virtual time. Short phases are more common, because many short schedules
 // find more bugs per hour than a few long ones. Afterwards no new faults are injected, but a minority of nodes may stay

@@ -176,8 +176,8 @@ func (o *oracle) hasHad(id wire.NodeID) bool {
 	return slices.ContainsFunc(o.configs, func(m wire.Membership) bool { return belongs(&m, id) })
 }
 
-// checkUsedIDs checks that configuration next, which follows last, offers no ID again (S13). From level 3 on, it
-// must also keep offering all others (L8).
+// checkUsedIDs checks that configuration next, which follows last, offers no ID again (S13). It must also
+// keep offering all others (L8).
 func (o *oracle) checkUsedIDs(last, next *wire.Membership) {
 	for _, id := range o.w.k.IDs {
 		switch had := o.hasHad(id); {
@@ -187,7 +187,7 @@ func (o *oracle) checkUsedIDs(last, next *wire.Membership) {
 			if !last.Used(id) {
 				o.w.counts["joiners cancelled"]++
 			}
-		case !had && next.Removes(id) && !o.skipsIDs:
+		case !had && next.Removes(id):
 			o.w.fail("L8", 0, next.Slot, "node %d can never join: %v follows %v", id, next, last)
 		case !had && belongs(next, id) && id < last.Last:
 			o.w.counts["nodes added below the highest id"]++

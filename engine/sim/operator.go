@@ -4,13 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/engine/transport"
-	levelOf "github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -159,7 +156,6 @@ func (w *world) newcomer(m *wire.Membership) wire.Member {
 // request asks node p for a membership change.
 func (w *world) request(p *proc, o *oracle, ch paxos.Change) {
 	w.note(p.id, o.g, "change", uint64(ch.Add.Node+ch.Promote), uint64(ch.Remove), uint64(ch.Move.Node))
-	o.skipsIDs = o.skipsIDs || p.presentedLevel() < levelOf.UnusedIDs
 	q := &request{Change: ch}
 	w.nemesis.soon(4)
 	o.requests = append(o.requests, q)
@@ -173,15 +169,6 @@ func (w *world) request(p *proc, o *oracle, ch paxos.Change) {
 		ended(err)
 	}
 	p.poke()
-}
-
-// presentedLevel returns the level that p presents in a handshake, which is 0 if it makes none.
-func (p *proc) presentedLevel() int {
-	if p.port.Life() == 0 {
-		return 0
-	}
-	n, _ := strconv.Atoi(p.d.Tell(p.id, transport.Standing{}).Details.Get("level"))
-	return n
 }
 
 // moves restarts node p at a new address. Later membership changes tell the other nodes about that address. moves does
@@ -308,16 +295,15 @@ func (p *proc) mayRecover() bool {
 	if !p.joined() && !w.votersChanged {
 		return true
 	}
-	highestLevel := w.k.Standing
 	knowsPeers := p.joined() || w.k.Nodes > 1
-	return highestLevel && knowsPeers && !slices.ContainsFunc(w.oracles, func(o *oracle) bool {
+	return knowsPeers && !slices.ContainsFunc(w.oracles, func(o *oracle) bool {
 		prepare, accept := o.sizes(o.newest())
 		return !o.newest().Has(p.id) || min(prepare, accept) == 1
 	})
 }
 
 // noteProposed is called for every configuration that a node has voted for, and sets w.votersChanged if it has
-// different voters than the initial one. From then on, nodes recover lost votes only at paxos.RecoveryLevel.
+// different voters than the initial one.
 func (w *world) noteProposed(m wire.Membership) {
 	for i, id := range w.k.IDs {
 		if initial := i < w.k.Nodes; m.Used(id) && (initial && !m.Has(id) || !initial && !m.HasReadReplica(id)) {

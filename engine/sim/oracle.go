@@ -57,7 +57,6 @@ type oracle struct {
 	requests  []*request    // see openRequests
 	completed int           // index of the newest configuration whose change was reported as done
 	promoted  bool          // a read replica has become a voter
-	skipsIDs  bool          // a change was requested below level 3, so it may have used up the lower IDs
 	cancelled []wire.NodeID // the joiners that the operator has tried to remove
 }
 

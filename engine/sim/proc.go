@@ -265,7 +265,6 @@ func (p *proc) driverConfig() engine.DriverConfig {
 				w.k.PromiseBytes, w.k.ApplyLagMax
 			c.SuspectTicks, c.SilenceTicks = w.k.Suspect, w.k.SilenceTicks
 			c.Prefer, c.HangTicks = w.preferred(), w.k.hangTicks()
-			c.Compares = true
 			if p.auxiliary() {
 				// An auxiliary node cannot discard any vote while a main node is permanently down, so give its log
 				// plenty of space. The tests of package paxos cover a full log.
@@ -281,7 +280,7 @@ func (p *proc) driverConfig() engine.DriverConfig {
 		hidden.In(&config).SpeedInterval = 2 * w.k.Tick // faults last too briefly for the default
 	}
 	if p.lastRelease {
-		hidden.In(&config).FirstLevel = levelOf.Highest - 1
+		hidden.In(&config).FirstLevel = levelOf.Lowest
 	}
 	hidden.In(&config).BatchInterval = w.k.cpuInterval
 	return config

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
@@ -33,9 +32,8 @@ func (p *proc) refused(err error) {
 	p.disk.mem.Reboot()
 	p.fs = &diskFS{Mem: p.disk.mem, d: p.disk, calm: true}
 	c := p.config(false)
-	stored, _ := identity.ReadDescriptor(p.disk.mem, c.Dir)
 	flags := remedy.Flags{Peers: len(c.Members), Unattended: c.Unattended && !c.Rejoin, Join: c.Join,
-		AcceptTornTail: c.AcceptTornTail, FixedMembers: p.w.k.fixesMembers(), NoLevel: stored.Level == 0}
+		AcceptTornTail: c.AcceptTornTail, FixedMembers: p.w.k.fixesMembers()}
 	r := triage.Remedy(err, flags, func() engine.Situation { return engine.Examine(c) })
 	if log := p.w.o.Log; log != nil {
 		log(fmt.Sprintf("node %d refuses to start in the situation %+v: %v", p.id, r.Case.Situation, err))
@@ -172,8 +170,7 @@ func (r *replica) remedyFor(cause remedy.Cause) remedy.Remedy {
 }
 
 func (r *replica) situation(recoveryQuorum int) remedy.Situation {
-	level, _ := r.p.d.Levels()
-	return remedy.Running(r.p.id, r.o.listed(), r.p.w.votersChanged, level, recoveryQuorum)
+	return remedy.Running(r.p.id, r.o.listed(), r.p.w.votersChanged, recoveryQuorum)
 }
 
 // looksForeign reports whether the handshake takes the node's directory for one of an earlier bootstrap. That is right only
@@ -208,8 +205,6 @@ func (p *proc) holds(c remedy.Condition) bool {
 		return p.disk.moved && !p.lossState.lostData
 	case remedy.PeerLost:
 		return !p.lossState.lostData && p.uptime() > p.w.tornTailWait() && p.missesPeer()
-	case remedy.MembersChanged:
-		return p.w.votersChanged
 	case remedy.OtherVoters:
 		// mayRecover is false for a cluster's only initial member, to which the simulator cannot give Config.JoinVia.
 		return len(p.w.oracles[0].newest().Members) > 1 && p.mayRecover()

@@ -78,7 +78,7 @@ type world struct {
 	procs         []*proc // in the order of Knobs.IDs
 	byID          []*proc // indexed by node ID; nil for an unused ID
 	copies        []*proc // the processes that were started on copies of directories
-	votersChanged bool    // a node has voted for a change of the voters, so lost votes can no longer be recovered
+	votersChanged bool    // a node has voted for a change of the voters
 	allReachable  bool    // if true, frames reach a node even if the sender has a stale address
 	changeErr     error   // result of the last completed membership change
 	net           network

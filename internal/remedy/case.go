@@ -2,7 +2,6 @@ package remedy
 
 import (
 	"github.com/paxbench/paxbench/internal/base/doubt"
-	"github.com/paxbench/paxbench/internal/base/feature"
 )
 
 // A Cause is the reason why a node does not start, or does not vote.
@@ -86,7 +85,6 @@ type Flags struct {
 	Join           bool
 	AcceptTornTail bool
 	FixedMembers   bool // the settings rule out membership changes
-	NoLevel        bool // the directory stores no level, so Situation.Level is at best assumed
 }
 
 // RecoversUnattended reports whether a node that has lost data sets it aside by itself, once enough intact peers answer.
@@ -94,7 +92,7 @@ func (c Case) RecoversUnattended() bool {
 	if !c.Unattended || c.AcceptTornTail || c.FixedMembers {
 		return false
 	}
-	return !c.NoLevel && c.Level >= feature.Recovery && c.CanRecover()
+	return c.CanRecover()
 }
 
 // Status is what a running node and its peers report. engine.Status documents the first three fields.
@@ -103,7 +101,7 @@ type Status struct {
 	TornTail   bool
 	HealQuorum int
 
-	Verdict      string // the name of its doubt.Verdict; builds up to v0.6.0 report none
+	Verdict      string // the name of its doubt.Verdict, or "" if it is unknown
 	DamagedPeers int    // other voters that report Suspect without TornTail, or that still wait although all members run
 	PendingPeers int    // intact voters whose addition is not in force yet, so that their answers do not count
 }

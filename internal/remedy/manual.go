@@ -1,19 +1,17 @@
 package remedy
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/paxbench/paxbench/internal/base/doubt"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // This file renders the help and the manual's table from typical cases.
 
-// example returns a case for a member of an upgraded cluster. Its ID is 0, which the text shows as a placeholder.
+// example returns a case for a member. Its ID is 0, which the text shows as a placeholder.
 func example(cause Cause, members int) Case {
-	c := Case{Cause: cause, Verdict: doubt.Damaged, Situation: Situation{Whole: true, Level: feature.Highest}}
+	c := Case{Cause: cause, Verdict: doubt.Damaged, Situation: Situation{Whole: true}}
 	for id := range wire.NodeID(members) {
 		c.Members = append(c.Members, id)
 	}
@@ -41,11 +39,6 @@ func commonRows() []row {
 		usual("A file cannot be opened", NoAccess),
 		row{"The log is lost, and the directory shows no other voter", example(LogGone, 1)}.
 			with(func(c *Case) { c.Whole = false }),
-		usual(fmt.Sprintf("The log is lost after a membership change, below level %d", feature.Recovery), LogGone).
-			with(func(c *Case) {
-				c.Changed = true
-				c.Level = feature.Recovery - 1
-			}),
 	}
 }
 

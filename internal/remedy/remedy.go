@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/internal/base/doubt"
-	"github.com/paxbench/paxbench/internal/base/feature"
 )
 
 // A Remedy lists alternatives. The operator takes the first step whose condition holds and that is possible. There are no
@@ -109,7 +108,7 @@ func (c Case) lostVotes(how Action) []Step {
 	case c.ReadReplica:
 		return either(JoinAsNew)
 	case c.CanRecover():
-		return append(either(how), c.unseenChanges()...)
+		return either(how)
 	case c.replaceable():
 		return either(Replace)
 	}
@@ -119,26 +118,14 @@ func (c Case) lostVotes(how Action) []Step {
 	if c.mayHaveUnseenVoters() { // if it has any, a copy may start a second cluster, and refound stops a healthy one
 		return []Step{{OtherVoters, JoinAgain}, {Always, RestoreCopy}, {Always, Refound}}
 	}
-	return append(either(RestoreCopy, Refound), c.unseenChanges()...)
+	return either(RestoreCopy, Refound)
 }
 
 func (c Case) replaceable() bool { return c.CanBeReplaced() && !c.FixedMembers }
 
-// mayMissChanges reports whether the directory is so damaged that it may no longer show a membership change.
-func (c Case) mayMissChanges() bool { return !c.Whole && !c.FixedMembers }
-
 // mayHaveUnseenVoters reports whether a node that seems to be the only voter may have peers from which it could recover.
-func (c Case) mayHaveUnseenVoters() bool {
-	return c.knowsOnlyItself() && c.mayMissChanges() && c.Level >= feature.Recovery
-}
-
-// unseenChanges returns the steps for a membership change that would forbid a recovery, and that the directory may not show.
-func (c Case) unseenChanges() []Step {
-	if c.mayMissChanges() && c.Level < feature.Recovery {
-		return []Step{{MembersChanged, Replace}}
-	}
-	return nil
-}
+// Its directory is then so damaged that it may no longer show a membership change.
+func (c Case) mayHaveUnseenVoters() bool { return c.knowsOnlyItself() && !c.Whole && !c.FixedMembers }
 
 // unusable returns the steps for a node that refuses its log or its snapshots. fixes are the actions that keep its votes.
 func (c Case) unusable(fixes ...Action) []Step {
@@ -233,17 +220,17 @@ func (c Case) recovering() []Step {
 	case c.Verdict == doubt.Intact:
 		return nil
 	case c.Verdict == doubt.Unfinished:
-		return append(wait, Step{OlderMembers, Upgrade}, Step{PeerLost, GiveUpWrite})
+		return append(wait, Step{PeerLost, GiveUpWrite})
 	case c.Verdict == doubt.Moved, c.Verdict == doubt.Copied:
-		return append(wait, Step{OlderMembers, Upgrade}, Step{CopyCurrent, RemoveMarker})
+		return append(wait, Step{CopyCurrent, RemoveMarker})
 	case c.Verdict < doubt.Damaged:
-		return append(wait, Step{OlderMembers, Upgrade})
+		return wait
 	case c.PartlyAdded && c.Cause != Stuck && c.replaceable():
 		return append(wait, Step{StillWaits, Replace})
 	case c.CanRecover() && c.Cause != Stuck:
 		return wait
 	case c.Removed, c.ReadReplica, !c.CanRecover() && c.replaceable():
-		return append(wait, when(StillWaits, c.lostVotes(StartEmpty))...) // it may yet learn of a higher level
+		return append(wait, when(StillWaits, c.lostVotes(StartEmpty))...) // it may yet learn of other members
 	case c.NeedsPeers: // AcceptTornTail would have no effect
 	case c.Verdict == doubt.Damaged && c.NeedsAll: // a move of the directory starts this recovery too
 		return append(wait, Step{PowerLoss, AcceptTornTail}, Step{CopyCurrent, AcceptTornTail}, Step{Otherwise, Refound})

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/internal/base/doubt"
-	"github.com/paxbench/paxbench/internal/base/feature"
 )
 
 var update = flag.Bool("update", false, "rewrite the table in docs/reference/remedies.md")
@@ -41,16 +40,10 @@ func allCases(cause Cause) iter.Seq[Case] {
 	return func(yield func(Case) bool) {
 		for members := range MinMembers + 1 {
 			c := example(cause, members)
-			var lowLevel bool
-			facts := []*bool{&c.Changed, &c.Removed, &c.Whole, &c.ReadReplica, &c.NeedsAll, &c.Unattended, &c.FixedMembers,
-				&lowLevel}
+			facts := []*bool{&c.Changed, &c.Removed, &c.Whole, &c.ReadReplica, &c.NeedsAll, &c.Unattended, &c.FixedMembers}
 			for bits := range 1 << len(facts) {
 				for i, fact := range facts {
 					*fact = bits>>i&1 == 1
-				}
-				c.Level = feature.Recovery
-				if lowLevel {
-					c.Level--
 				}
 				for c.Verdict = doubt.Vouched; c.Verdict <= doubt.Lost; c.Verdict++ {
 					if !yield(c) {
@@ -119,10 +112,10 @@ func TestRunningNode(t *testing.T) {
 		{5, Status{Suspect: true, HealQuorum: 3, DamagedPeers: 1}, []Action{Wait, UseOriginal}},
 		{5, Status{Suspect: true, HealQuorum: 3, DamagedPeers: 2}, []Action{Wait, UseOriginal, AcceptTornTail, Refound}},
 		{5, Status{Suspect: true, HealQuorum: 3, DamagedPeers: 2, Verdict: "lost"}, []Action{Wait, UseOriginal, Refound}},
-		{3, Status{Suspect: true, TornTail: true, Verdict: "unfinished"}, []Action{Wait, Upgrade, GiveUpWrite}},
-		{3, Status{Suspect: true, TornTail: true, Verdict: "rebooted"}, []Action{Wait, Upgrade}},
+		{3, Status{Suspect: true, TornTail: true, Verdict: "unfinished"}, []Action{Wait, GiveUpWrite}},
+		{3, Status{Suspect: true, TornTail: true, Verdict: "rebooted"}, []Action{Wait}},
 		{3, Status{Suspect: true, Verdict: "unfinished"}, []Action{Wait, UseOriginal}},
-		{3, Status{Suspect: true, TornTail: true, HealQuorum: 2}, []Action{Wait, Upgrade, RemoveMarker}},
+		{3, Status{Suspect: true, TornTail: true, HealQuorum: 2}, []Action{Wait, RemoveMarker}},
 	} {
 		r := For(x.status.Case(example(Recovering, x.members).Situation))
 		if !slices.EqualFunc(r.Steps, x.want, func(s Step, a Action) bool { return s.Do == a }) {
@@ -148,7 +141,7 @@ func TestDamagedJoiner(t *testing.T) {
 // TestUnlistedNodeMayNeedNewID checks the advice for a node that has lost its data, and so cannot know of its removal. Under
 // its old ID, it would wait to join for ever.
 func TestUnlistedNodeMayNeedNewID(t *testing.T) {
-	r := For(Case{Cause: Recovering, Verdict: doubt.Lost, Situation: Situation{Node: 4, Level: feature.Highest}})
+	r := For(Case{Cause: Recovering, Verdict: doubt.Lost, Situation: Situation{Node: 4}})
 	if !r.Has(JoinAgain) || !strings.Contains(r.String(), "ID that was never used") {
 		t.Errorf("the advice is: %v", r)
 	}

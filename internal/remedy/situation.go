@@ -3,11 +3,10 @@ package remedy
 import (
 	"slices"
 
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// MinMembers is the size of the smallest cluster in which a node can recover at any level.
+// MinMembers is the size of the smallest cluster that keeps a majority without one of its nodes.
 const MinMembers = 3
 
 // Situation is a node's role in its cluster. It converts to and from api.Situation, which documents the fields.
@@ -21,7 +20,7 @@ type Situation struct {
 	ReadReplica bool
 	NeedsAll    bool
 
-	Level int
+	Level int // no remedy depends on it
 
 	StateMachineName string
 }
@@ -31,8 +30,8 @@ func NeedsAll(voters, quorum int) bool { return quorum >= voters }
 
 // Running returns the situation of a running node whose newest configuration is m, and whose recovery needs the answers of
 // quorum other nodes.
-func Running(node wire.NodeID, m *wire.Membership, changed bool, level, quorum int) Situation {
-	s := Situation{Node: node, Changed: changed, Whole: len(m.Members) > 0, Level: level}
+func Running(node wire.NodeID, m *wire.Membership, changed bool, quorum int) Situation {
+	s := Situation{Node: node, Changed: changed, Whole: len(m.Members) > 0}
 	for _, member := range m.Members {
 		s.Members = append(s.Members, member.Node)
 	}
@@ -51,19 +50,8 @@ func (s Situation) mayBeJoining() bool {
 	return !s.Removed && !s.ReadReplica && !slices.Contains(s.Members, s.Node)
 }
 
-// ChangeForbidsRecovery reports whether the cluster's level is too low for a recovery after its membership changes.
-func (s Situation) ChangeForbidsRecovery() bool { return s.Changed && s.Level < feature.Recovery }
-
 // CanRecover reports whether the node can recover its votes from its peers, if enough of them are intact.
-func (s Situation) CanRecover() bool {
-	switch {
-	case s.NeedsAll, s.ChangeForbidsRecovery():
-		return false
-	case s.Level < feature.Recovery:
-		return len(s.Members) >= MinMembers
-	}
-	return !s.Removed && !s.knowsOnlyItself()
-}
+func (s Situation) CanRecover() bool { return !s.NeedsAll && !s.Removed && !s.knowsOnlyItself() }
 
 // CanBeReplaced reports whether the other members form a quorum without this node. It is true if the members are unknown.
 func (s Situation) CanBeReplaced() bool {

@@ -16,14 +16,12 @@ const (
 	PowerLoss                 // the only damage is a last write that a power loss has torn
 	NoPowerLoss               // something else has damaged the last write
 	OtherVoters               // the cluster has voters besides this node
-	MembersChanged            // members were added or removed since bootstrap
 	FlagsRight                // the flags match the other nodes'
 	FlagLeftOver              // --rejoin is only left from an earlier start
 	OnlyStore                 // only the store is damaged
 	MajorityRuns              // a majority of the members keeps running
 	MajorityLost              // a majority of the members has lost its data for good
 	CopyCurrent               // the directory is an up-to-date copy
-	OlderMembers              // members run an older release
 	NodeLost                  // the node's machine is permanently lost
 	PeerLost                  // another voter, or its data, cannot be brought back
 	DirectoryLost             // only the node's directory is lost

@@ -53,14 +53,12 @@ var conditionTexts = [conditions]string{
 	PowerLoss:       "if the only damage is a last write that a power loss has torn, that write was never acknowledged: ",
 	NoPowerLoss:     "after any other cause, it may have been acknowledged: ",
 	OtherVoters:     "if the cluster now has other voters, ",
-	MembersChanged:  "if members were added or removed since bootstrap ('paxbench members list'), ",
 	FlagsRight:      "if the flags match the other nodes', this directory was not created for this cluster: ",
 	FlagLeftOver:    "if --rejoin is only left from an earlier start, ",
 	OnlyStore:       "if only the store is damaged, ",
 	MajorityRuns:    "if a majority of the members keeps running, ",
 	MajorityLost:    "if a majority is permanently lost, ",
 	CopyCurrent:     "if you are sure that this node's directory is an up-to-date copy, ",
-	OlderMembers:    "if members run an older release, ",
 	NodeLost:        "if it is permanently lost, ",
 	PeerLost:        "if another member or its data cannot be brought back, ",
 	DirectoryLost:   "if only its directory is lost, ",
@@ -85,7 +83,7 @@ var actionTexts = [actions]string{
 		"{dir}, and check that the volume is not read-only. This error is no sign of lost data",
 	FixFlags:           "check --data-dir",
 	FreeSpace:          "free space on the disk that holds its data",
-	Upgrade:            "upgrade them",
+	Upgrade:            "upgrade this node; nothing is wrong with the others",
 	DropBootstrap:      "leave out --bootstrap: the node has run before",
 	DropRejoin:         "remove the flag instead",
 	DropAcceptTornTail: "start without --accept-torn-tail, so that the node recovers from its peers",
@@ -165,7 +163,6 @@ var specificTexts = map[Cause]map[Action]string{
 	WrongData:     {Refound: "stop all nodes, and create a new cluster from the other members' directories: paxbench refound --from DIR"},
 	Recovering:    recoveringTexts,
 	Stuck:         recoveringTexts,
-	OldBuild:      {Upgrade: "upgrade this node; nothing is wrong with the others"},
 	AwaitsMembers: {Wait: actionTexts[Wait] + "; if the members have changed since bootstrap, start the current ones"},
 	AwaitsQuorum:  {JoinAsNew: "start a node with --join-via on an empty directory"},
 	Down: {
@@ -184,7 +181,7 @@ var recoveringTexts = map[Action]string{
 	Wait:         "leave it running, and start the members that do not answer: it needs them to recover",
 	RemoveMarker: "stop this node and remove the file home from its directory",
 	AcceptTornTail: "start once with --accept-torn-tail, and without --rejoin (this has no effect if a member has " +
-		"seen a vote or a start that the directory lacks)", // builds up to v0.7.0 do not report Case.NeedsPeers
+		"seen a vote or a start that the directory lacks)",
 	JoinAgain: actionTexts[JoinAgain] + ". If it was removed, it also needs an ID that was never used",
 }
 

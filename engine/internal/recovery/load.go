@@ -296,7 +296,7 @@ func relyOnSnapshots(log *wal.Log, recs []loadedGroup) error {
 
 // situation returns the node's Situation according to the snapshots and log records loaded so far.
 func (l *Loader) situation() api.Situation {
-	s := api.Situation{Node: l.Node, Whole: true, Level: l.Descriptor.Stored.Level}
+	s := api.Situation{Node: l.Node, Whole: true}
 	for i := range l.groups {
 		addGroup(&s, &l.groups[i].members, l.Host.Paxos(wire.GroupID(i+1)).WithDefaults())
 	}

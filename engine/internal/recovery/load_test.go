@@ -12,7 +12,6 @@ import (
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/base/doubt"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -160,19 +159,6 @@ func TestOlderSnapshotDoesNotRewindAStore(t *testing.T) {
 	if got := d.expect(Loader{}, doubt.Intact).replicas[0].Chosen; got != 5 {
 		t.Errorf("the node continues after slot %d", got)
 	}
-}
-
-// TestChangeInAnyGroupCounts checks that a node with an older log does not begin a recovery that a membership change in
-// one group rules out.
-func TestChangeInAnyGroupCounts(t *testing.T) {
-	inEachGroup(t, "changed", func(t *testing.T, d *testDir, g wire.GroupID) {
-		d.setLevel(feature.Recovery - 1)
-		d.append(recordOf(wire.KindLearn, g, 1, 1, 0, changeOfMembers()))
-		d.NoteLogLength(1000)
-		if err := d.start(Loader{}).err; !errors.As(err, new(*wal.IdentityError)) {
-			t.Errorf("the start returns %v", err)
-		}
-	})
 }
 
 // TestRecordWithoutGroupIsRefused checks that a record that no node writes is an error, and not a panic.

@@ -12,7 +12,6 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -79,8 +78,6 @@ func checkRejoin(s api.Situation) error {
 		return nil
 	case s.Removed:
 		why = fmt.Errorf("engine: Rejoin (--rejoin): %w, and node %d was removed", ErrMembersChanged, s.Node)
-	case c.ChangeForbidsRecovery():
-		why = fmt.Errorf("engine: Rejoin (--rejoin): %w, and the cluster is below level %d", ErrMembersChanged, feature.Recovery)
 	case s.NeedsAll:
 		why = errors.New("engine: Rejoin (--rejoin) cannot finish with these quorums, because this node alone may have formed one")
 	default:
@@ -122,8 +119,8 @@ func (l *Loader) unusableLog(wc *wal.Config, stored map[wire.GroupID]wire.Slot) 
 	return "", nil
 }
 
-// ErrMembersChanged is returned by Open when Config.Rejoin is set on a removed node, or after a membership change in a
-// cluster below level 3. The node cannot recover its vote, and must be replaced.
+// ErrMembersChanged is returned by Open when Config.Rejoin is set on a removed node. It cannot recover its vote, and
+// must be replaced.
 var ErrMembersChanged = errors.New("the membership has changed since bootstrap")
 
 // ErrLogLost is returned by Open when Config.AcceptTornTail is set after Config.Rejoin has moved the log aside, or on

@@ -15,7 +15,6 @@ import (
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/base/doubt"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -130,11 +129,10 @@ func TestRefusedRejoinMovesNothing(t *testing.T) {
 func TestWhoCannotRejoin(t *testing.T) {
 	three := []wire.NodeID{1, 2, 3}
 	for want, s := range map[string]api.Situation{
-		"<nil>":         {Node: 1, Members: three, Level: feature.Recovery, Changed: true},
-		"was removed":   {Node: 4, Members: three, Level: feature.Recovery, Changed: true, Removed: true},
-		"below level":   {Node: 1, Members: three, Level: feature.Recovery - 1, Changed: true},
-		"these quorums": {Node: 1, Members: three, Level: feature.Recovery, NeedsAll: true},
-		"too few nodes": {Node: 1, Members: three[:1], Level: feature.Recovery, Whole: true},
+		"<nil>":         {Node: 1, Members: three, Changed: true},
+		"was removed":   {Node: 4, Members: three, Changed: true, Removed: true},
+		"these quorums": {Node: 1, Members: three, NeedsAll: true},
+		"too few nodes": {Node: 1, Members: three[:1], Whole: true},
 	} {
 		if err := checkRejoin(s); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %q", err, want)

@@ -35,13 +35,12 @@ func IsLoss(err error) bool {
 // MayRejoinUnattended reports whether the node may start as with Rejoin, although no operator has asked for that. It
 // asks the peers that the directory and the settings name, and those at the addresses in seeds.
 func (l *Loader) MayRejoinUnattended(seeds []string) bool {
-	stored, err := identity.ReadDescriptor(l.DirFS(), l.Dir)
-	if err != nil {
+	if _, err := identity.ReadDescriptor(l.DirFS(), l.Dir); err != nil {
 		return false
 	}
 	dir := scanDir(l.Settings)
 	c := remedy.Case{Situation: remedy.Situation(dir.situation(l.Settings)),
-		Flags: remedy.Flags{Unattended: true, FixedMembers: !l.Changeable(), NoLevel: stored.Level == 0}}
+		Flags: remedy.Flags{Unattended: true, FixedMembers: !l.Changeable()}}
 	if !c.RecoversUnattended() {
 		return false
 	}

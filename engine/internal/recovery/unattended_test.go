@@ -14,7 +14,6 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -66,8 +65,6 @@ func TestLogIsKeptWithoutIntactQuorum(t *testing.T) {
 func TestWhoMayRejoinUnattended(t *testing.T) {
 	for name, edit := range map[string]func(*testDir){
 		"":                  func(*testDir) {},
-		"older peers":       func(d *testDir) { d.setLevel(feature.Recovery - 1) },
-		"no level":          func(d *testDir) { d.setLevel(0) },
 		"fixed members":     func(d *testDir) { d.Mode = paxos.ModeBasic },
 		"denied descriptor": func(d *testDir) { d.fail("openread", filepath.Join(d.Dir, "descriptor"), syscall.EACCES) },
 	} {

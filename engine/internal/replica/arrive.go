@@ -62,11 +62,6 @@ func (l *Loop) begin() {
 // informCore tells the core what has changed around it, before it sees any event. If tick is set, one tick is left for
 // after the events.
 func (l *Loop) informCore(tick bool) {
-	if l.applier.UUIDConfirmed() { // do this in every iteration, not on ticks, because an idle follower gets no ticks
-		l.core.Compare()
-	}
-	l.core.SetLevel(l.cluster.Level())
-	l.core.SetMayRollBack(l.cluster.MayRollBack())
 	l.core.SetNewlyInvited(l.cluster.NewlyInvited())
 	if l.quiescence.idle {
 		l.core.Rested(l.quiescence.skipTicks(l.now, l.c.Tick), l.monitor.Up())

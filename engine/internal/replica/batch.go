@@ -27,7 +27,7 @@ func (l *Loop) startProposing() {
 		window:     &l.window,
 		gate:       l.c.Gate,
 		core:       l.core,
-		stamper:    &stamper{applier: l.applier, core: l.core, mode: l.c.Mode, time: l.c.BatchTime, cluster: l.cluster},
+		stamper:    &stamper{applier: l.applier, core: l.core, mode: l.c.Mode, time: l.c.BatchTime},
 		host:       l.host,
 		requests:   l.requests,
 		count:      &l.Count,

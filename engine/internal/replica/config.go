@@ -36,8 +36,6 @@ type Host interface {
 	DialState(to wire.NodeID) dial.State
 	// RoundTrip returns the round-trip time to a peer, if it is known.
 	RoundTrip(to wire.NodeID) (time.Duration, bool)
-	// ServesFollowers reports whether a peer is known to answer requests for a read index.
-	ServesFollowers(peer wire.NodeID) bool
 
 	// Submit passes work to the syncer, in the order of the calls.
 	Submit(w *commit.Work)
@@ -57,8 +55,6 @@ type Cluster interface {
 	// Contact passes a peer's address to the transport. If trial is set, the group is only testing the address.
 	Contact(id wire.NodeID, addr string, trial bool)
 
-	// Level returns the cluster's level. It is called in every iteration.
-	Level() int
 	// CheckChange returns an error if a leader must not begin the membership change.
 	CheckChange(ch paxos.Change) error
 	// ChecksReach reports whether the transport supports CheckReach.
@@ -87,10 +83,6 @@ type Cluster interface {
 	NeedsPeers() bool
 	// AnyRecovering reports whether any group of this node is recovering lost votes. An unfinished write does not count.
 	AnyRecovering() bool
-	// EntryLevel returns the level of the entries that the log may hold. Without a handshake, it may lag behind Level.
-	EntryLevel() int
-	// MayRollBack returns the argument for paxos.Replica.SetMayRollBack.
-	MayRollBack() bool
 	// NewlyInvited returns the argument for paxos.Replica.SetNewlyInvited.
 	NewlyInvited() bool
 	// AwaitsClearance reports whether the node is empty, and does not admit the peers with data yet. It is called in every
@@ -106,8 +98,6 @@ type Monitor interface {
 	Up() []wire.NodeID
 	// NeedsHeartbeats reports whether the group must stay active while this node leads it.
 	NeedsHeartbeats() bool
-	// SupportQuiescence reports whether all the given peers tolerate a leader that stops its heartbeats.
-	SupportQuiescence(peers []wire.NodeID) bool
 }
 
 // Config holds the settings and the collaborators of a Loop. Package engine documents the settings.

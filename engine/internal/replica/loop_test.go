@@ -37,7 +37,6 @@ type stub struct{ f *fixture }
 
 func (s stub) Now() int64                                { return s.f.now }
 func (s stub) Send(_ wire.NodeID, f *wire.Buffer)        { s.f.sent++; f.Release() }
-func (stub) ServesFollowers(wire.NodeID) bool            { return true }
 func (stub) Link(wire.NodeID, int64) flow.State          { return flow.State{} }
 func (stub) DialState(wire.NodeID) dial.State            { return dial.Unknown }
 func (stub) RoundTrip(wire.NodeID) (time.Duration, bool) { return 0, false }
@@ -47,7 +46,6 @@ func (stub) Refusal(int) wire.Status                     { return wire.StatusOK 
 func (stub) Fail(err error)                              { panic(err) }
 func (stub) Addr(wire.NodeID) string                     { return "" }
 func (stub) Contact(wire.NodeID, string, bool)           {}
-func (stub) Level() int                                  { return 0 }
 func (stub) Outdated(string)                             {}
 func (stub) NeedsPeers() bool                            { return false }
 func (stub) AnyRecovering() bool                         { return false }
@@ -65,8 +63,6 @@ func (stub) Voted()                                      {}
 func (stub) Recovering(bool)                             {}
 func (stub) AwaitsClearance() bool                       { return false }
 func (stub) NewlyInvited() bool                          { return false }
-func (stub) MayRollBack() bool                           { return false }
-func (stub) EntryLevel() int                             { return 0 }
 func (stub) NextUUID() (uint64, wire.FoundingStep)       { return 0, 0 }
 func (stub) Record(int64)                                {}
 func (s stub) LeaseTime() int64                          { return s.f.LeaseTime() }

@@ -96,7 +96,7 @@ func (l *Loop) reached(q *changeRequest, refusal string) {
 
 // declinesVote reports whether this replica must ignore the Prepare m, by which its leader wants to make it a voter. The
 // log has one recovery marker for all groups. While another group keeps it set, a restart would put this group into
-// recovery again. Below paxos.RecoveryLevel, it could never finish that after a change of its voters.
+// recovery again.
 //
 // A candidate must get an answer, but only a heartbeat tells it from a leader. After a restart, a Prepare may arrive
 // before the first heartbeat, so the first one is ignored. Its sender repeats it.

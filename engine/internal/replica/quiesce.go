@@ -71,6 +71,5 @@ func (l *Loop) mayQuiesce() bool {
 	case l.leading() && l.monitor.NeedsHeartbeats():
 		return false
 	}
-	up := l.monitor.Up()
-	return l.core.Restful(up) && (!l.leading() || l.monitor.SupportQuiescence(up))
+	return l.core.Restful(l.monitor.Up())
 }

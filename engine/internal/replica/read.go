@@ -137,10 +137,10 @@ func (l *Loop) stranded() bool {
 
 // readIndex asks the core for a read index.
 func (l *Loop) readIndex(token uint64) wire.Status {
-	outcome := paxos.NotLeader
+	var outcome paxos.Outcome
 	if l.leading() {
 		outcome = l.core.Read(token)
-	} else if l.host.ServesFollowers(l.core.Status().Leader) { // admitQuery has admitted only queries for any node
+	} else { // admitQuery has admitted only queries for any node
 		outcome = l.core.ReadIndex(token)
 	}
 	switch outcome {

@@ -15,7 +15,7 @@ func (l *Loop) Situation() remedy.Situation {
 func (l *Loop) situation(m *wire.Membership, changed bool) remedy.Situation {
 	n := len(m.Members)
 	q := l.c.Quorums.Of(n)
-	return remedy.Running(l.c.Node, m, changed, l.cluster.Level(), n-min(q.Prepare, q.Accept)+1)
+	return remedy.Running(l.c.Node, m, changed, n-min(q.Prepare, q.Accept)+1)
 }
 
 // remedy returns the remedy for this replica. Only the loop may call it.

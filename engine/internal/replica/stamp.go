@@ -3,6 +3,7 @@ package replica
 import (
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -16,7 +17,6 @@ type stamp struct {
 type stamper struct {
 	applier *apply.Applier
 	core    interface{ Status() paxos.Status }
-	cluster interface{ EntryLevel() int }
 	mode    paxos.Mode
 	time    func() (unixNano int64, ok bool) // nil if batches get no time
 
@@ -36,7 +36,7 @@ func (t *stamper) next() (s stamp, ok bool) {
 			return stamp{}, false
 		}
 		time := wire.Directive{Kind: wire.DirectiveTime, Value: uint64(now)}
-		s.encoded = time.Append(s.encoded, t.cluster.EntryLevel())
+		s.encoded = time.Append(s.encoded, feature.Lowest)
 		s.blocks++
 	}
 	if rise.Level != 0 {

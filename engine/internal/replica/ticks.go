@@ -100,7 +100,7 @@ func (l *Loop) afterTicks(before uint64) {
 	l.publish(st)
 	l.noteApplier(st.Behind, st.Hung)
 	l.shared.windowNow.Store(int64(l.window.slots(l.leading() && l.proposer.pacer.large())))
-	l.load.mayPace = l.leading() && l.monitor != nil && l.monitor.SupportQuiescence(l.monitor.Up())
+	l.load.mayPace = l.leading() && l.monitor != nil
 	l.proposeUUID()
 	l.checkLogFull()
 	l.load.setBehind(st.Heard > st.Chosen)

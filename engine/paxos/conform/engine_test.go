@@ -359,7 +359,7 @@ func (e *engine) Close() {
 type decree struct {
 	frames
 	c       single.Config
-	nodes   []*single.Node // nil while the node is down
+	nodes   []*singleNode // nil while the node is down
 	disks   []records
 	waiting [][]packet
 	want    []string
@@ -368,7 +368,7 @@ type decree struct {
 func newDecree(n int) *decree {
 	d := &decree{
 		c:     single.Config{Cluster: engineCluster, Group: 1},
-		nodes: make([]*single.Node, n), disks: make([]records, n), waiting: make([][]packet, n), want: make([]string, n),
+		nodes: make([]*singleNode, n), disks: make([]records, n), waiting: make([][]packet, n), want: make([]string, n),
 	}
 	for id := 1; id <= n; id++ {
 		d.c.Acceptors = append(d.c.Acceptors, wire.NodeID(id))
@@ -444,13 +444,13 @@ func (d *decree) Crash(id int) {
 }
 
 func (d *decree) Restart(id int) {
-	st, err := single.Recover(1, d.disks[id-1].replay)
+	st, err := replayState(d.disks[id-1].replay)
 	if err != nil {
 		panic(err)
 	}
 	c := d.c
 	c.Self = wire.NodeID(id)
-	d.nodes[id-1] = single.NewNode(c, st)
+	d.nodes[id-1] = newSingleNode(c, st)
 }
 
 func (d *decree) Time() {

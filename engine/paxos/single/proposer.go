@@ -38,8 +38,7 @@ type Proposer struct {
 }
 
 // NewProposer returns a proposer whose ballots exceed used. Pass the highest ballot that the proposer may have used
-// before or knows of, or 0 if there is none. For a process that is also an acceptor, that is its promised ballot, which
-// NewNode passes.
+// before or knows of, or 0 if there is none. For a process that is also an acceptor, that is its promised ballot.
 func NewProposer(c Config, used wire.Ballot) *Proposer {
 	c.check()
 	return &Proposer{c: c, counter: used.Counter()}

@@ -1,6 +1,6 @@
 // Package single is plumbing for the engine: it implements single-decree Paxos. This is the synod protocol of Lamport's
 // The Part-Time Parliament (section 2), with the roles of Paxos Made Simple (section 2). A Proposer proposes, an
-// Acceptor promises and votes, and a Learner counts votes. A process may play any role, or all three (Node). Together
+// Acceptor promises and votes, and a Learner counts votes. A process may play any role, or all three. Together
 // they choose one value, which never changes.
 //
 // The package is built from the engine's own parts, so it shows what every mode of the engine does in each slot.

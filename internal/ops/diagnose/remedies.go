@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -15,13 +14,12 @@ import (
 
 // situation returns the role of node id, according to the nodes that answer.
 func (s *Status) situation(id wire.NodeID) remedy.Situation {
-	at := remedy.Situation{Node: id, Whole: true, ReadReplica: s.isReadReplica(id), Level: feature.Highest}
+	at := remedy.Situation{Node: id, Whole: true, ReadReplica: s.isReadReplica(id)}
 	for _, m := range s.Members {
 		at.Members = append(at.Members, m.Node)
 		if !m.Answers || m.foreign {
 			continue
 		}
-		at.Level = min(at.Level, m.Status.Level)
 		// Older builds show small quorums only while they recover. A higher number is from an earlier configuration.
 		at.NeedsAll = at.NeedsAll || m.Status.HealQuorum == len(s.Members)
 		if m.report != nil {

@@ -3,7 +3,6 @@ package nodeconfig
 import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/adminapi/recorded"
 	"github.com/paxbench/paxbench/internal/adminapi/triage"
 	"github.com/paxbench/paxbench/internal/remedy"
 )
@@ -13,7 +12,6 @@ func Explain(err error, c NodeConfig) error {
 	var config engine.Config
 	_ = c.Settings.protocol(&config) // invalid settings leave the defaults
 	core := paxos.Config{Mode: config.Mode, Learn: config.Learn, Auxiliary: config.Auxiliary}
-	stored, _ := recorded.Read(c.Dir, c.Cluster, c.Node)
 	return triage.Explain(err, remedy.Flags{Dir: c.Dir, Peers: len(c.Peers), Unattended: c.Unattended && !c.Rejoin,
-		Join: c.Join, AcceptTornTail: c.AcceptTornTail, FixedMembers: core.Fixed() != "", NoLevel: stored.Level == 0}, c.Examine)
+		Join: c.Join, AcceptTornTail: c.AcceptTornTail, FixedMembers: core.Fixed() != ""}, c.Examine)
 }

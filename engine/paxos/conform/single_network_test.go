@@ -1,4 +1,4 @@
-package single_test
+package conform_test
 
 import (
 	"fmt"
@@ -19,7 +19,7 @@ import (
 type process struct {
 	t     *testing.T
 	id    wire.NodeID
-	node  *single.Node
+	node  *singleNode
 	log   *wal.Log
 	tcp   *transport.TCP
 	inbox chan *wire.Buffer
@@ -32,15 +32,15 @@ type process struct {
 	saved string
 }
 
-type decree struct {
+type tcpCluster struct {
 	t     *testing.T
 	addrs map[wire.NodeID]string
 	dirs  map[wire.NodeID]string
 }
 
-const decreeCluster = wire.ClusterID(0x51)
+const tcpClusterID = wire.ClusterID(0x51)
 
-func (d *decree) start(id wire.NodeID, ln net.Listener, bootstrap bool, want string) *process {
+func (d *tcpCluster) start(id wire.NodeID, ln net.Listener, bootstrap bool, want string) *process {
 	t := d.t
 	if ln == nil { // On a restart, the port may take a moment to become free.
 		var err error
@@ -56,25 +56,25 @@ func (d *decree) start(id wire.NodeID, ln net.Listener, bootstrap bool, want str
 	}
 	members := []wire.NodeID{1, 2, 3}
 	log, err := wal.Open(wal.Config{
-		Dir: d.dirs[id], Cluster: decreeCluster, Node: id, Members: members, Protocol: "single", Bootstrap: bootstrap,
+		Dir: d.dirs[id], Cluster: tcpClusterID, Node: id, Members: members, Protocol: "single", Bootstrap: bootstrap,
 		SegmentBytes: 1 << 16,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	st, err := single.Recover(1, log.Replay)
+	st, err := replayState(log.Replay)
 	if err != nil {
 		t.Fatal(err)
 	}
 	tcp, err := transport.Listen(transport.Config{
-		Self: id, Cluster: decreeCluster, Listener: ln, Peers: d.addrs, Logger: slog.New(slog.DiscardHandler),
+		Self: id, Cluster: tcpClusterID, Listener: ln, Peers: d.addrs, Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	p := &process{
 		t: t, id: id, log: log, tcp: tcp, want: want,
-		node:  single.NewNode(single.Config{Cluster: decreeCluster, Group: 1, Self: id, Acceptors: members}, st),
+		node:  newSingleNode(single.Config{Cluster: tcpClusterID, Group: 1, Self: id, Acceptors: members}, st),
 		inbox: make(chan *wire.Buffer, 1024), stop: make(chan struct{}), ended: make(chan struct{}),
 		got: make(chan string, 1),
 		rng: rand.New(rand.NewPCG(uint64(id), 1)),
@@ -189,7 +189,7 @@ func (p *process) end() {
 // starts late. All nodes must learn the same value, and must learn it again after they all restart.
 func TestRealNetworkAndLog(t *testing.T) {
 	before := wire.Outstanding()
-	d := &decree{t: t, addrs: map[wire.NodeID]string{}, dirs: map[wire.NodeID]string{}}
+	d := &tcpCluster{t: t, addrs: map[wire.NodeID]string{}, dirs: map[wire.NodeID]string{}}
 	lns := map[wire.NodeID]net.Listener{}
 	for id := wire.NodeID(1); id <= 3; id++ {
 		ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -205,7 +205,7 @@ func TestRealNetworkAndLog(t *testing.T) {
 	}
 	decision := d.await(ps[1])
 	if decision != "ayes" && decision != "noes" {
-		t.Fatalf("the decree is %q, which was never proposed", decision)
+		t.Fatalf("the tcpCluster is %q, which was never proposed", decision)
 	}
 	ps[3] = d.start(3, lns[3], true, "")
 	for _, id := range []wire.NodeID{2, 3} {
@@ -224,7 +224,7 @@ func TestRealNetworkAndLog(t *testing.T) {
 	}
 	for id, p := range ps {
 		if got := d.await(p); got != decision {
-			t.Errorf("after a restart node %d learned %q; the decree was %q", id, got, decision)
+			t.Errorf("after a restart node %d learned %q; the tcpCluster was %q", id, got, decision)
 		}
 	}
 	for _, p := range ps {
@@ -235,7 +235,7 @@ func TestRealNetworkAndLog(t *testing.T) {
 	}
 }
 
-func (d *decree) await(p *process) string {
+func (d *tcpCluster) await(p *process) string {
 	select {
 	case s := <-p.got:
 		return s
