@@ -114,11 +114,7 @@ func (l *Loop) admit(item batching.Item[api.Completion], arrived int64) {
 		l.requests.RefuseLogFull(item.Waiter, l.logFull.why)
 		return
 	case l.leading():
-		if plant.Is(plant.ExpiredProposed) && item.Expires != 0 && l.now >= item.Expires {
-			l.proposer.refuseExpired(item.Waiter)
-			item.Waiter = noWaiter
-			item.Expires = 0
-		}
+		l.plantExpiredProposed(&item)
 		l.chargeBatches()
 		if !l.memory.batches.Full() && l.proposer.add(l.now, arrived, item, l.applier.Portion()) {
 			l.streak.arrived += item.Block.Count()

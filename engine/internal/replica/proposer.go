@@ -131,12 +131,7 @@ func (p *proposer) proposeNext(now int64, ballot wire.Ballot, notLeading wire.St
 	case paxos.Taken:
 		f.Slot = slot
 		f.Ballot = ballot
-		if plant.Is(plant.ReplyBeforeChosen) {
-			for i, c := range f.Waiters {
-				c.Complete(&api.Result{Reply: wire.Reply{Slot: slot, Index: uint32(i), Empty: true}})
-			}
-			f.Waiters = nil
-		}
+		plantReplyBeforeChosen(f)
 		p.inflights.push(f)
 		return true
 	case paxos.Busy:

@@ -40,12 +40,7 @@ func (r *reads) add(q *request.Query, now int64) bool {
 // ask requests a read index for the queries that have arrived, by calling readIndex. They fail with the status that it
 // returns, unless that is StatusOK.
 func (r *reads) ask(epoch wire.Ballot, readIndex func(token uint64) wire.Status) {
-	if len(r.arrived) == 0 {
-		return
-	}
-	if b := r.pending[r.token]; b != nil && plant.Is(plant.ReadJoinsEarlier) {
-		b.Queries = append(b.Queries, r.arrived...)
-		r.arrived = r.arrived[:0]
+	if len(r.arrived) == 0 || r.plantReadJoinsEarlier() {
 		return
 	}
 	r.token++

@@ -21,10 +21,7 @@ func (l *Loop) sendAndWrite(out *paxos.Output) {
 			l.out.send(m.To, m.Frame)
 		}
 	}
-	if plant.Is(plant.LeasePublishedLate) {
-		l.Flush()
-		l.lease.publish(l.core.Lease())
-	}
+	l.plantLeasePublishedLate()
 	l.dispatchRecords(out)
 }
 
