@@ -299,8 +299,7 @@ func CompressInto(dst, src []byte) (out []byte, ok bool) {
 	if n < 0 || cap(dst)-len(dst) < n {
 		return dst, false
 	}
-	//lint:ignore SA1019 S2 is part of the wire and log formats, and earlier releases cannot read its successor.
-	enc := s2.Encode(dst[len(dst):len(dst)+n], src)
+	enc := s2.EncodeSnappy(dst[len(dst):len(dst)+n], src)
 	if len(enc) >= len(src) {
 		return dst, false
 	}

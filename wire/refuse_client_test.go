@@ -1,7 +1,5 @@
 package wire
 
-//lint:file-ignore SA1019 The formats use S2; see CompressInto.
-
 import (
 	"bytes"
 	"encoding/binary"
@@ -29,8 +27,8 @@ func TestBatchRefusals(t *testing.T) {
 		p = le.AppendUint32(p, uint32(len(stored)))
 		return append(p, stored...)
 	}
-	zeros := s2.Encode(nil, make([]byte, 1000))
-	bomb := s2.Encode(nil, make([]byte, BatchBytesMax+1))
+	zeros := s2.EncodeSnappy(nil, make([]byte, 1000))
+	bomb := s2.EncodeSnappy(nil, make([]byte, BatchBytesMax+1))
 	for _, c := range []struct {
 		what string
 		p    []byte
@@ -68,7 +66,7 @@ func TestBatchRefusals(t *testing.T) {
 		{"compressed, more blocks than fit", compressed(32, 1, 1000, zeros), false},
 		{"compressed, more commands than fit", compressed(1, 969, 1000, zeros), false},
 		{"compressed to more than it was",
-			compressed(1, 0, 40, s2.Encode(nil, []byte("0123456789abcdefghijklmnopqrstuvwxyzABCD"))), false},
+			compressed(1, 0, 40, s2.EncodeSnappy(nil, []byte("0123456789abcdefghijklmnopqrstuvwxyzABCD"))), false},
 		{"compressed nothing", compressed(1, 1, 1000, nil), false},
 	} {
 		got, err := ParseBatch(c.p)
@@ -83,7 +81,7 @@ func TestBatchRefusals(t *testing.T) {
 func TestPlainRefusals(t *testing.T) {
 	b := fixedBlock(1<<16, 1, 64, 20)
 	raw := append(bytes.Clone(b), b...)
-	enc := s2.Encode(nil, raw)
+	enc := s2.EncodeSnappy(nil, raw)
 	buf := Get(0)
 	defer buf.Release()
 	plain, err := mustBatch(t, s2Batch(2, 128, len(raw), enc)).Plain(buf)
@@ -99,7 +97,7 @@ func TestPlainRefusals(t *testing.T) {
 		"cut":               s2Batch(2, 128, len(raw), enc[:len(enc)-1]),
 		"more behind":       s2Batch(2, 128, len(raw), append(bytes.Clone(enc), 0, 'x')),
 		"damaged":           s2Batch(2, 128, len(raw), damaged),
-		"zeros, not blocks": s2Batch(2, 128, 4000, s2.Encode(nil, make([]byte, 4000))),
+		"zeros, not blocks": s2Batch(2, 128, 4000, s2.EncodeSnappy(nil, make([]byte, 4000))),
 	} {
 		if plain, err := mustBatch(t, p).Plain(buf); !errors.Is(err, ErrFormat) || !plain.IsZero() {
 			t.Errorf("%s: %v", what, err)
