@@ -8,7 +8,7 @@ import (
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
 )
 
-// encoding/json silently alters some input, and decodes lists of any length. DecodeTxn must refuse exactly that input.
+// A lenient decoder would alter a key, drop a condition or read a list of any length. DecodeTxn must refuse exactly that.
 func TestDecodeTxnIsExact(t *testing.T) {
 	get := func(member string) string { return `{"then":[{"op":"get",` + member + `}]}` }
 	list := func(n int) string {
@@ -18,7 +18,8 @@ func TestDecodeTxnIsExact(t *testing.T) {
 		get(`"key":"\ud83d\ude00"`): true, get(`"key":"\\udc80\ufffd"`): true, get(`"key_base64":"QQ=="`): true,
 		get(`"key":"\udc80"`): false, get(`"key":"\ud83d\u0041"`): false, get(`"key":"\\\ud83d"`): false,
 		get(`"key":"a","KEY":"b"`): false, get(`"key_base64":"QR=="`): false, `{"if":[],"i\u0066":[]}`: false,
-		`"\ud83d`: false, `"\`: false, `]`: false, list(64): true, list(65): false,
+		`"\ud83d`: false, `"\`: false, `]`: false, `null`: false, `{}{}`: false, `{"if":null}`: true,
+		get(`"keybase64":"QQ=="`): false, `{"iff":[]}`: false, list(64): true, list(65): false,
 	} {
 		if _, _, err := DecodeTxn([]byte(text)); (err == nil) != valid {
 			t.Errorf("%.60s: %v", text, err)
@@ -26,12 +27,15 @@ func TestDecodeTxnIsExact(t *testing.T) {
 	}
 }
 
-// A shell easily strips the quotes from a transaction. The error must then point at the missing quote, and not at a
-// misspelled "true" or a correct comma.
-func TestSyntaxErrorNamesTheWrongCharacter(t *testing.T) {
+// The error must say where the mistake is, in the terms of the JSON. A shell easily strips the quotes, for example.
+func TestErrorNamesThePlace(t *testing.T) {
 	for text, want := range map[string]string{
-		`{then:[]}`:    "invalid character 't' looking for beginning of object key",
-		`{"then":[],}`: "invalid character '}' looking for beginning of object key",
+		`{then:[]}`:                       "invalid character",
+		`{"then":[],}`:                    "invalid character ',' at start of value, at byte 11",
+		`[]`:                              "need a JSON object",
+		`{"then":{}}`:                     `"/then" has a value of the wrong type`,
+		`{"then":[{"op":"get","key":7}]}`: `"/then/0/key" has a value of the wrong type`,
+		`{"if":[{"key":"k","verson":1}]}`: `"/if/0/verson": unknown object member name`,
 	} {
 		_, _, err := DecodeTxn([]byte(text))
 		if !errors.Is(err, kvclient.ErrTxn) || !strings.Contains(err.Error(), want) {

@@ -1,14 +1,10 @@
 package kvhttp
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"time"
-	"unicode/utf8"
 
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
@@ -16,10 +12,10 @@ import (
 
 // pair is the JSON form of a key and a value in a transaction.
 type pair struct {
-	Key         *string `json:"key"`
-	KeyBase64   []byte  `json:"key_base64"`
-	Value       *string `json:"value"`
-	ValueBase64 []byte  `json:"value_base64"`
+	Key         *string     `json:"key"`
+	KeyBase64   base64Bytes `json:"key_base64"`
+	Value       *string     `json:"value"`
+	ValueBase64 base64Bytes `json:"value_base64"`
 }
 
 // decode returns the key, and the value, which is nil if there is none.
@@ -87,18 +83,12 @@ func (s step) decode() (op kvclient.Op, err error) {
 // DecodeTxn decodes the JSON form of a transaction, and lists the keys that it gets. Its errors match kvclient.ErrTxn.
 func DecodeTxn(p []byte) (t kvclient.Txn, gets []string, err error) {
 	var j *struct {
-		If         []condition
-		Then, Else []step
+		If         txnList[condition]
+		Then, Else txnList[step]
 	}
-	if err := checkJSON(p); err != nil {
-		return t, nil, fmt.Errorf("%w: %v", kvclient.ErrTxn, err)
-	}
-	in := json.NewDecoder(bytes.NewReader(p))
-	in.DisallowUnknownFields() // a misspelled condition must not be left out
-	if err = in.Decode(&j); err == nil {
-		if _, end := in.Token(); end != io.EOF || j == nil || !utf8.Valid(p) {
-			err = errors.New("need exactly one JSON object, in UTF-8")
-		}
+	err = unmarshal(p, &j)
+	if err == nil && j == nil {
+		err = errNoObject
 	}
 	if err != nil {
 		return t, nil, fmt.Errorf("%w: %v", kvclient.ErrTxn, err)
