@@ -80,7 +80,7 @@ var bans = []struct {
 	{in("cmd/paxbench/internal", "cli", "kv", "operate"), []string{"bench", "internal/bench", "cmd/paxbench/internal/measure"},
 		"a change to the benchmark must not change how a production node runs"},
 	{in("bench/internal", "fault", "host", "runner"),
-		[]string{"engine", "internal/ops", "bench/cluster", "bench/internal/launch", "bench/internal/own"},
+		[]string{"engine", "internal/ops/admin", "internal/ops/nodeconfig", "bench/cluster", "bench/internal/launch", "bench/internal/own"},
 		"the runner, the hosts and the faults serve every system"},
 	{[]string{"bench/system", "engine/paxos/conform"}, []string{"bench", "engine", "internal", "wire", "batching"},
 		"other projects implement its interfaces, and must not link ours"},
@@ -126,7 +126,7 @@ var modules = map[string][]string{
 	"golang.org/x/perf":                       {"bench"},
 	"golang.org/x/sync":                       {"internal/ops"},
 	"golang.org/x/sys":                        {"engine", "internal", "bench", "cmd"},
-	"golang.org/x/text":                       {"internal/base/plaintext"},
+	"golang.org/x/text":                       {"internal/base/bounded"},
 	"k8s.io/api":                              {"deploy"}, // manifests.go is built in a module of its own
 	"sigs.k8s.io/yaml":                        {"deploy"},
 }

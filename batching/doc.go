@@ -1,6 +1,5 @@
 // Package batching is plumbing for the engine: it provides two queues that combine small items into large batches,
-// Mailbox and Batcher, and Portion, which limits a batch by the expected size of its results. The engine does not use
-// Window, which remains for programs that import it.
+// Mailbox and Batcher, and Portion, which limits a batch by the expected size of its results.
 //
 // Mailbox is how the engine passes state between goroutines. It has many producers and one consumer, which takes all
 // queued items in a single swap. A consumer that falls behind gets more items in its next swap, so the busier the

@@ -9,11 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/launch"
 	"github.com/paxbench/paxbench/bench/proxy"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
+	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -47,11 +48,11 @@ type chores struct {
 }
 
 func startChores(b *testing.B, store string, rtt time.Duration) *chores {
-	settings := cluster.DefaultSettings()
+	settings := nodeconfig.DefaultSettings()
 	if store == "disk" {
 		settings.Store = store
 	}
-	nodes, err := cluster.Start(b.Context(), cluster.Config{Nodes: 3, Dir: b.TempDir(), Binary: program, Settings: settings,
+	nodes, err := launch.Start(b.Context(), launch.Config{Nodes: 3, Dir: b.TempDir(), Binary: program, Settings: settings,
 		Links: proxy.Network{RTT: rtt}})
 	if err != nil {
 		b.Fatal(err)

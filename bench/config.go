@@ -19,6 +19,7 @@ import (
 	"github.com/paxbench/paxbench/bench/proxy"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/bench/timeouts"
+	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -119,12 +120,12 @@ type Config struct {
 	// recorded in full. If History is empty, the history is removed after it is checked, unless the run failed or
 	// violated safety.
 	History string
-	// Binary is the program to start for child processes. See cluster.Config.
+	// Binary is the program to start for child processes. See launch.Config.
 	Binary string
 	// NodeBinary, if set, is a program that runs each node with its own state machine; see package custom. It needs a
 	// Process cluster and the null load.
 	NodeBinary string
-	// ServeBinary, if set, is the build of paxbench that runs the nodes, such as an older release. It needs a Process
+	// ServeBinary, if set, is the build of paxbench that runs the nodes, such as the last release. It needs a Process
 	// cluster.
 	ServeBinary string
 	// ProfileDir, if set, receives CPU profiles of the measurement window: one for this process and one for each node
@@ -153,7 +154,7 @@ type Config struct {
 // blocks.
 func DefaultConfig() Config {
 	return Config{
-		Cluster: Process, Nodes: 3, Fill: FillAuto, Engine: cluster.DefaultSettings(), DataDir: DefaultDataDir,
+		Cluster: Process, Nodes: 3, Fill: FillAuto, Engine: nodeconfig.DefaultSettings(), DataDir: DefaultDataDir,
 		Load: load.Config{
 			Clients: 4, Inflight: 1024, Duration: 15 * time.Second, Warmup: 3 * time.Second, Keys: 100_000,
 			HistoryKeys: HistoryKeysDefault,
@@ -178,7 +179,7 @@ func (c *Config) leader() int {
 
 // filters reports whether network faults are injected with packet filters.
 func (c *Config) filters() bool {
-	if !cluster.NeedNetwork(c.Faults) || c.Network.Shaped() {
+	if !fault.NeedNetwork(c.Faults) || c.Network.Shaped() {
 		return false
 	}
 	if c.Isolate || len(c.Hosts) > 0 {
@@ -192,7 +193,7 @@ func (c *Config) fillDefaults() {
 	c.useWorkload()
 	c.Load.Groups = c.groups()
 	if c.byLease() && c.Engine.Lease == 0 {
-		c.Engine.Lease = cluster.LeaseDefault
+		c.Engine.Lease = nodeconfig.LeaseDefault
 	}
 	if c.foreign() {
 		c.Load.API = load.APICall

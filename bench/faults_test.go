@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/launch"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/test/testlong"
@@ -34,7 +35,7 @@ func (c closeTimes) after(all []result.Interval) []int64 {
 
 // runWithFaults runs real processes with the given faults and checks that each fault was injected, repaired and
 // reported.
-func runWithFaults(t *testing.T, duration time.Duration, specs ...string) (*result.Result, *cluster.Cluster, closeTimes) {
+func runWithFaults(t *testing.T, duration time.Duration, specs ...string) (*result.Result, *launch.Cluster, closeTimes) {
 	t.Helper()
 	c := quick(t)
 	c.Load.Rate, c.Load.Inflight, c.Load.Duration = 300, 4096, duration
@@ -45,8 +46,8 @@ func runWithFaults(t *testing.T, duration time.Duration, specs ...string) (*resu
 		}
 		c.Faults = append(c.Faults, f)
 	}
-	var started *cluster.Cluster
-	c.hooks.Cluster = func(c *cluster.Cluster) { started = c }
+	var started *launch.Cluster
+	c.hooks.Cluster = func(c *launch.Cluster) { started = c }
 	closed := closeTimes{}
 	c.Progress = func(i load.Interval) { closed[i.Start] = time.Now() }
 	r := mustRun(t, c)

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/env"
+	"github.com/paxbench/paxbench/bench/internal/launch"
 	"github.com/paxbench/paxbench/bench/internal/own"
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/internal/base/await"
@@ -93,7 +93,7 @@ func (b *Testbed) Lose(ctx context.Context, silent bool) (Loss, error) {
 }
 
 // cluster returns the testbed's nodes, if they are processes of this engine on this machine.
-func (b *Testbed) cluster() (*cluster.Cluster, error) {
+func (b *Testbed) cluster() (*launch.Cluster, error) {
 	s, ok := b.subject.(*own.Subject)
 	if !ok || len(b.config.Hosts) > 0 {
 		return nil, errors.New("bench: this measurement works only for this engine on this machine")

@@ -1,18 +1,22 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"os"
+	"os/exec"
 	"path/filepath"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/env"
+	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/internal/runner"
+	"github.com/paxbench/paxbench/internal/base/child"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -37,7 +41,7 @@ type ProbeConfig struct {
 	Dir string
 	// Full selects the long measurement, which takes about 12 seconds instead of less than 2.
 	Full bool
-	// Binary is the program to start for child processes. See cluster.Config.
+	// Binary is the program to start for child processes. See launch.Config.
 	Binary string
 	// Log, if set, receives a message before each measurement.
 	Log func(format string, args ...any)
@@ -127,7 +131,10 @@ func probePipe(ctx context.Context, dir, binary string, length time.Duration) (e
 	leader := env.PipeConfig{Node: 1, Cluster: id, Listener: listener, Peers: map[wire.NodeID]string{1: at},
 		Dir: filepath.Join(dir, "pipe1")}
 	for node := wire.NodeID(2); node <= pipeNodes; node++ {
-		p, err := cluster.StartSelf(binary, PipePeerCommand)
+		cmd := exec.Command(cmp.Or(binary, host.SelfBinary), PipePeerCommand)
+		cmd.Stderr = os.Stderr
+		cmd.Env = child.Env(os.Environ())
+		p, err := host.StartPiped(cmd)
 		if err != nil {
 			return env.PipeResult{}, err
 		}

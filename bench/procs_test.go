@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/launch"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
@@ -17,7 +17,7 @@ func TestRunProcs(t *testing.T) {
 	for asked, want := range map[int]int{0: runtime.GOMAXPROCS(0), 5: 5} {
 		config := quick(t)
 		config.Procs = asked
-		config.hooks.Cluster = func(cl *cluster.Cluster) {
+		config.hooks.Cluster = func(cl *launch.Cluster) {
 			for i := range cl.Addrs() {
 				if m, err := cl.Nodes().Metrics(context.Background(), i, false); err != nil || m.Procs != want {
 					t.Errorf("%d asked for: node %d has %d threads, want %d; %v", asked, i+1, m.Procs, want, err)

@@ -9,12 +9,12 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/internal/foreign"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/base/buildinfo"
+	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 )
 
 // Recorded returns the configuration in the form that results store.
@@ -78,7 +78,7 @@ func (c *Config) recorded(r *result.Config) {
 		r.Extra["backoff"], r.Extra["learn"], r.Extra["one_node"] = e.Backoff, e.Learn,
 			strconv.FormatBool(c.Load.OneNode)
 		if r.Mode == "multi" { // in mode multi only the leader proposes, so --backoff has no effect
-			r.Extra["backoff"] = cluster.DefaultSettings().Backoff
+			r.Extra["backoff"] = nodeconfig.DefaultSettings().Backoff
 		}
 	}
 }
@@ -91,7 +91,7 @@ func (c Config) extra() map[string]string {
 		c.Fill = FillAuto
 	}
 	if c.Cluster == Remote || c.foreign() {
-		c.Engine = cluster.DefaultSettings()
+		c.Engine = nodeconfig.DefaultSettings()
 		c.Encrypt = false
 	}
 	all := map[string]string{}

@@ -9,25 +9,27 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/launch"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
 // running starts three node processes. It returns the cluster, settings that treat it as a remote cluster, and the
 // run's log. The caller sets Targets.
-func running(t *testing.T) (*cluster.Cluster, Config, *lines) {
+func running(t *testing.T) (*launch.Cluster, Config, *lines) {
 	return runningWith(t, func(*cluster.Settings) {})
 }
 
 // runningWith is like running, but lets change modify the nodes' settings.
-func runningWith(t *testing.T, change func(*cluster.Settings)) (*cluster.Cluster, Config, *lines) {
+func runningWith(t *testing.T, change func(*cluster.Settings)) (*launch.Cluster, Config, *lines) {
 	t.Helper()
 	c, said := quick(t), &lines{t: t}
-	s := cluster.DefaultSettings()
+	s := nodeconfig.DefaultSettings()
 	s.SegmentBytes = 1 << 20
 	change(&s)
-	cl, err := cluster.Start(t.Context(), cluster.Config{Nodes: 3, Dir: t.TempDir(), Binary: program, Settings: s})
+	cl, err := launch.Start(t.Context(), launch.Config{Nodes: 3, Dir: t.TempDir(), Binary: program, Settings: s})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +67,7 @@ func (l *lines) want(text string) {
 }
 
 // leaderOf waits for a leader and returns it together with one follower.
-func leaderOf(t *testing.T, cl *cluster.Cluster) (leader, follower *cluster.Member) {
+func leaderOf(t *testing.T, cl *launch.Cluster) (leader, follower *launch.Member) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -84,7 +86,7 @@ func TestRemoteDegraded(t *testing.T) {
 	cl, c, said := running(t)
 	leader, follower := leaderOf(t, cl)
 	c.Targets = []string{leader.Addr()}
-	measured := func(what string, lost *cluster.Member) {
+	measured := func(what string, lost *launch.Member) {
 		t.Helper()
 		r, err := Run(t.Context(), c)
 		if err != nil {
@@ -183,8 +185,8 @@ func TestRemoteWithoutQuorum(t *testing.T) {
 func TestRemoteIncompatible(t *testing.T) {
 	t.Parallel()
 	quick(t) // skips the test in short mode
-	cl, err := cluster.Start(t.Context(),
-		cluster.Config{Nodes: 1, Dir: t.TempDir(), InProcess: true, Settings: cluster.DefaultSettings()})
+	cl, err := launch.Start(t.Context(),
+		launch.Config{Nodes: 1, Dir: t.TempDir(), InProcess: true, Settings: nodeconfig.DefaultSettings()})
 	if err != nil {
 		t.Fatal(err)
 	}

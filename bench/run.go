@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/fault"
 	"github.com/paxbench/paxbench/bench/internal/foreign"
 	"github.com/paxbench/paxbench/bench/internal/own"
 	"github.com/paxbench/paxbench/bench/internal/runner"
@@ -21,7 +21,7 @@ func Run(ctx context.Context, c Config) (*result.Result, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
-	c.Load.Bursts = append(slices.Clone(c.Load.Bursts), cluster.Bursts(c.Faults)...)
+	c.Load.Bursts = append(slices.Clone(c.Load.Bursts), fault.Bursts(c.Faults)...)
 	c.Load.Seed = cmp.Or(c.Load.Seed, result.RandomSeed())
 	config, subject := c.subject()
 	program := c.program() // read first, because a rebuild may replace the file during the run

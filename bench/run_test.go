@@ -15,8 +15,11 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/fault"
+	"github.com/paxbench/paxbench/bench/internal/launch"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -173,8 +176,8 @@ func TestRunCatchUpFromSnapshot(t *testing.T) {
 	// on a slow machine.
 	const away, back = 1000, 8000
 	c.Load.Duration, c.Load.Ops = 0, back+4000
-	var cl *cluster.Cluster
-	c.hooks.Cluster = func(started *cluster.Cluster) { cl = started }
+	var cl *launch.Cluster
+	c.hooks.Cluster = func(started *launch.Cluster) { cl = started }
 	over := uint64(0) // finished operations, including those that timed out
 	gone := make(chan error, 1)
 	c.Progress = func(i load.Interval) {
@@ -399,7 +402,7 @@ func TestRunNoticesDeath(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
 	c.Load.Duration = time.Minute
-	c.hooks.Cluster = func(cl *cluster.Cluster) {
+	c.hooks.Cluster = func(cl *launch.Cluster) {
 		time.AfterFunc(300*time.Millisecond, func() { syscall.Kill(cl.Member(2).PID(), syscall.SIGKILL) })
 	}
 	start := time.Now()
@@ -419,8 +422,8 @@ func TestRunReplicaHangs(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
 	c.hooks.Converge = time.Second
-	var hung *cluster.Member
-	c.hooks.Cluster = func(cl *cluster.Cluster) {
+	var hung *launch.Member
+	c.hooks.Cluster = func(cl *launch.Cluster) {
 		_, hung = leaderOf(t, cl)
 		if err := hung.Pause(); err != nil {
 			t.Error(err)
@@ -477,7 +480,7 @@ func closed(c chan struct{}) bool {
 // duplicates.
 func TestRemote(t *testing.T) {
 	t.Parallel()
-	cl, err := cluster.Start(context.Background(), cluster.Config{Nodes: 3, Dir: t.TempDir(), InProcess: true, Settings: cluster.DefaultSettings()})
+	cl, err := launch.Start(context.Background(), launch.Config{Nodes: 3, Dir: t.TempDir(), InProcess: true, Settings: nodeconfig.DefaultSettings()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -497,9 +500,9 @@ func TestValidate(t *testing.T) {
 		"--nodes 0":  func(c *Config) { c.Nodes = 0 },
 		"--nodes 65": func(c *Config) { c.Nodes = 65 },
 		"--cluster inproc": func(c *Config) {
-			c.Cluster, c.Faults = InProc, []cluster.Fault{{Kind: cluster.Kill, Target: "leader", For: 1}}
+			c.Cluster, c.Faults = InProc, []cluster.Fault{{Kind: fault.Kill, Target: "leader", For: 1}}
 		},
-		"the run ends at 600ms": func(c *Config) { c.Faults = []cluster.Fault{{Kind: cluster.Kill, Target: "leader", For: time.Hour}} },
+		"the run ends at 600ms": func(c *Config) { c.Faults = []cluster.Fault{{Kind: fault.Kill, Target: "leader", For: time.Hour}} },
 		"--targets":             func(c *Config) { c.Cluster = Remote },
 		"--procs -1":            func(c *Config) { c.Procs = -1 },
 		"--procs 2000":          func(c *Config) { c.Procs = 2000 },

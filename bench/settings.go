@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/proxy"
 	"github.com/paxbench/paxbench/bench/result"
@@ -168,7 +168,7 @@ func (c *Config) settings() setting.Table {
 			Usage: "run the nodes with this program, which has its own state machine (see package bench/custom); " +
 				"implies --sm null"},
 		{Name: "serve-binary", Value: &c.ServeBinary, Kind: setting.File, UserOnly: true,
-			Usage: "run the nodes with this build of paxbench, such as an older release; this build still supplies " +
+			Usage: "run the nodes with this build of paxbench, such as the last release; this build still supplies " +
 				"the clients and the network"},
 		{Name: "encrypt", Value: &c.Encrypt, Record: "extra.encrypt",
 			Usage: "use TLS for all connections, with certificates created for this run"},
@@ -176,7 +176,7 @@ func (c *Config) settings() setting.Table {
 			Suggest: []string{Process, InProc}, Record: "cluster",
 			Usage: "how nodes run; process starts one process per node, and inproc runs all nodes in this process"},
 		{Name: "procs", Value: &c.Procs, Record: "procs", OwnOnly: true,
-			Range: setting.Between(0, cluster.ProcsMax, "0 lets the Go runtime choose"),
+			Range: setting.Between(0, host.ProcsMax, "0 lets the Go runtime choose"),
 			Usage: "GOMAXPROCS of each node; 0 means the GOMAXPROCS environment variable, or else all cores. When " +
 				"nodes share cores, 1 saves CPU time but costs some peak throughput"},
 	}), setting.In(setting.Systems, setting.Table{

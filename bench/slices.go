@@ -22,15 +22,14 @@ type Slice struct {
 	P99       int64       `json:"p99_ns"`
 	Cost      result.Cost `json:"cost_per_op"`
 	Invalid   string      `json:"invalid,omitempty"` // why the slice is invalid; empty if it is valid
-	// Code is the code of that reason, and Failed counts the operations that failed or have an unknown outcome. Old
-	// releases report both only within Invalid.
+	// Code is the code of that reason, and Failed counts the operations that failed or have an unknown outcome.
 	Code   reason.Code `json:"code,omitempty"`
 	Failed uint64      `json:"failed,omitempty"`
 
 	// Breakdown counts the time in the client library and on the network as unexplained.
 	Breakdown result.Breakdown `json:"write_latency_ns,omitzero"`
 
-	// Run is the record that the other fields summarize. Its writes are not audited yet. Releases up to v0.6.0 send none.
+	// Run is the record that the other fields summarize. Its writes are not audited yet.
 	Run *result.Result `json:"run,omitempty"`
 }
 
@@ -113,7 +112,7 @@ func (b *Testbed) SliceOf(ctx context.Context, inflight int, length time.Duratio
 	t, why := &run.Throughput, run.Validity.Judge().Why
 	s := Slice{Ops: t.Ops, OpsPerSec: t.OpsPerSec, P50: run.Latency.Response.P50, P99: run.Latency.Response.P99,
 		Cost: run.Cost, Failed: t.Failed + t.Unknown, Breakdown: run.Breakdown, Run: run}
-	if s.Failed > 0 { // an old release's compare reads the number from this text
+	if s.Failed > 0 {
 		why = reason.OperationsFailed.New("%d operations failed or have an unknown outcome", s.Failed)
 	}
 	s.Code = why.Code

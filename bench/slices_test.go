@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/launch"
 	"github.com/paxbench/paxbench/bench/internal/own"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
@@ -77,7 +77,7 @@ func TestSlicesOfAReplicaThatHangs(t *testing.T) {
 	t.Parallel()
 	c := quick(t)
 	c.Load.Duration, c.hooks.Converge = 300*time.Millisecond, time.Second
-	c.hooks.Cluster = func(cl *cluster.Cluster) {
+	c.hooks.Cluster = func(cl *launch.Cluster) {
 		_, hung := leaderOf(t, cl)
 		if err := hung.Pause(); err != nil {
 			t.Error(err)

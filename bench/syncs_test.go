@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/fault"
 	"github.com/paxbench/paxbench/bench/internal/slowsync"
 	"github.com/paxbench/paxbench/internal/base/child"
 	"github.com/paxbench/paxbench/internal/test/testlong"
@@ -38,7 +39,7 @@ func TestSyncTime(t *testing.T) {
 			c.Load.Rate, c.Load.Duration, c.Load.Ops = 0, 0, 8000
 			if kind == Process {
 				needSeccomp(t)
-				c.Faults = []cluster.Fault{{Kind: cluster.Power, At: time.Millisecond, For: time.Millisecond}}
+				c.Faults = []cluster.Fault{{Kind: fault.Power, At: time.Millisecond, For: time.Millisecond}}
 			}
 			r := mustRun(t, c)
 			if settings := strings.Join(r.System.Settings, "\n"); !strings.Contains(settings, want) ||

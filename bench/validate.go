@@ -9,6 +9,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/internal/fault"
+	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/internal/base/machine"
 	"github.com/paxbench/paxbench/internal/base/setting"
@@ -25,8 +26,8 @@ func (c *Config) Validate() error {
 	}
 	bad(c.Nodes < 1 || c.Nodes > wire.NodesMax, "--nodes %d: there can be 1 to %d (1, 3, 5 and 7 are typical)", c.Nodes,
 		wire.NodesMax)
-	bad(c.Procs < 0 || c.Procs > cluster.ProcsMax, "--procs %d: there can be 1 to %d, or 0 for the runtime's choice",
-		c.Procs, cluster.ProcsMax)
+	bad(c.Procs < 0 || c.Procs > host.ProcsMax, "--procs %d: there can be 1 to %d, or 0 for the runtime's choice",
+		c.Procs, host.ProcsMax)
 	limitFits := c.CPULimit >= machine.CPULimitMin && c.CPULimit <= machine.ProcsMax
 	bad(c.CPULimit != 0 && !limitFits, "--cpu-limit %g: give %g to %d cores, or 0 for no limit", c.CPULimit,
 		machine.CPULimitMin, machine.ProcsMax)
@@ -48,12 +49,12 @@ func (c *Config) Validate() error {
 			"--procs with --cluster inproc: the nodes share this process with the load; use --cluster process, or set GOMAXPROCS")
 		bad(c.Cluster == InProc && len(c.Faults) > 0,
 			"--fault with --cluster inproc: a node that shares this process cannot be killed or paused; use --cluster process")
-		if err := cluster.CheckFaults(c.Faults, c.Nodes, c.Load.Duration); err != nil {
+		if err := fault.CheckFaults(c.Faults, c.Nodes, c.Load.Duration); err != nil {
 			errs = append(errs, fmt.Errorf("--fault: %w", err))
 		}
-		bad(c.Encrypt && cluster.NeedNetwork(c.Faults) && !c.filters() && !c.Network.Shaped(),
+		bad(c.Encrypt && fault.NeedNetwork(c.Faults) && !c.filters() && !c.Network.Shaped(),
 			"--encrypt: network faults are injected by a proxy, which must be able to read the traffic")
-		bad(cluster.Bursts(c.Faults) != nil &&
+		bad(fault.Bursts(c.Faults) != nil &&
 			c.Load.Rate == 0, "--fault overload: a closed loop has no rate to raise; give --rate")
 		if err := c.Engine.Check(c.Nodes); err != nil && c.Nodes > 0 && c.Nodes <= wire.NodesMax {
 			errs = append(errs, fmt.Errorf("--quorum: %w", err))
@@ -132,7 +133,7 @@ func (c *Config) validateSite(bad func(wrong bool, format string, args ...any)) 
 		bad(value == setting.Redacted, "--system-option %s: a secret is never recorded or passed on; give it as "+
 			"%[1]s-file=FILE. To repeat a recorded run, edit the output of replay --print-command", name)
 	}
-	bad(cluster.NeedDisk(c.Faults), "--fault: only this engine can simulate slow, failing and full disks; "+
+	bad(fault.NeedDisk(c.Faults), "--fault: only this engine can simulate slow, failing and full disks; "+
 		"use stall-disk or power-loss with --system %s", c.System)
 	bad(c.Cluster == InProc || c.NodeBinary != "" || c.Encrypt || c.TLS != "" || c.groups() > 1 || c.Load.SM != load.KV ||
 		c.Load.Conflict.On, "--system %s cannot be used with --cluster inproc, --node-binary, --encrypt, --tls, --groups, "+

@@ -66,7 +66,8 @@ func (d *driver) live(ctx context.Context, name string, round int, seed uint64) 
 		}
 		if t.Last && t.Round > round {
 			disarm()
-			all[0], all[1] = append(all[0], withCode(both[0])), append(all[1], withCode(both[1]))
+			all[0] = append(all[0], both[0])
+			all[1] = append(all[1], both[1])
 		}
 		return nil
 	}
@@ -135,18 +136,6 @@ func (d *driver) endBoth(ctx context.Context, sessions [2]Session) (safety [2]*r
 		}
 	}
 	return safety, nil
-}
-
-// withCode fills in the fields that a side which runs an old release reports only as text.
-func withCode(s bench.Slice) bench.Slice {
-	if s.Code == "" {
-		s.Code = reason.Read("", s.Invalid).Code
-		var n uint64
-		if _, err := fmt.Sscanf(s.Invalid, "%d operations failed", &n); err == nil {
-			s.Failed = n
-		}
-	}
-	return s
 }
 
 // shortfall returns the factor by which a side's slices must be longer, or 0 if enough of them have enough samples.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/env"
-	"github.com/paxbench/paxbench/bench/input"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/base/bounded"
 )
@@ -41,7 +40,7 @@ func Read(path string, force ...bool) ([]*result.Result, error) {
 	}
 	var runs []*result.Result
 	for _, file := range files {
-		text, err := input.ReadFile(file)
+		text, err := bounded.ReadTextFile(file)
 		if err != nil {
 			return nil, err
 		}

@@ -19,8 +19,6 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/paxbench/paxbench/bench/cluster"
-	"github.com/paxbench/paxbench/bench/disk"
 	"github.com/paxbench/paxbench/bench/internal/launch"
 	"github.com/paxbench/paxbench/bench/internal/own"
 	"github.com/paxbench/paxbench/engine"
@@ -28,6 +26,8 @@ import (
 	"github.com/paxbench/paxbench/engine/workload"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/ops/admin"
+	"github.com/paxbench/paxbench/internal/ops/faultdisk"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -47,8 +47,8 @@ func Serve(w workload.Workload) {
 		err = own.ServeWorkload(context.Background(), os.Stdin, out, &w)
 	case json.Unmarshal([]byte(role), &c) != nil:
 		return
-	case !c.Workload || w.Configure == nil:
-		err = errors.New("paxbench did not get this program's workload; build both from the same version of the module")
+	case w.Configure == nil:
+		err = errors.New("this program cannot run a node, because its workload has no Configure function")
 	default:
 		err = serve(c, w.Configure)
 	}
@@ -82,7 +82,7 @@ func serve(c launch.ProgramNode, configure func(*engine.Config)) error {
 	stop := make(chan os.Signal, 3)
 	signal.Notify(stop, syscall.SIGTERM, syscall.SIGINT)
 	if c.Disk != nil {
-		c.Disk = disk.New()
+		c.Disk = faultdisk.New()
 	}
 	go func() {
 		if c.Disk != nil {
@@ -102,7 +102,7 @@ func serve(c launch.ProgramNode, configure func(*engine.Config)) error {
 		return err
 	}
 	go func() { _ = node.Wait(); stop <- nil }() // Close returns the error
-	ready := cluster.Ready{Ready: true, Node: uint32(c.Node), Addr: node.Addr().String(), PID: os.Getpid()}
+	ready := admin.Ready{Ready: true, Node: uint32(c.Node), Addr: node.Addr().String(), PID: os.Getpid()}
 	if c.Pprof {
 		ready.Pprof, err = own.ServeProfiles()
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench"
-	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/bench/internal/fault"
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 )
@@ -24,7 +24,7 @@ func TestLosses(t *testing.T) {
 	if err != nil || len(faults) != 20 {
 		t.Fatal(len(faults), err)
 	}
-	if err := cluster.CheckFaults(faults, 3, length); err != nil {
+	if err := fault.CheckFaults(faults, 3, length); err != nil {
 		t.Error(err)
 	}
 	gaps := map[time.Duration]bool{}

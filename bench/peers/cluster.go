@@ -19,6 +19,7 @@ import (
 	"github.com/paxbench/paxbench/bench/peers/peer"
 	"github.com/paxbench/paxbench/bench/proxy"
 	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/base/ports"
 )
 
 const (
@@ -65,7 +66,7 @@ func procs(e peer.Engine, replicas int, single bool) int {
 type cluster struct {
 	config    clusterConfig
 	dir       string
-	ports     []*host.Port
+	ports     []*ports.Port
 	links     *proxy.Mesh // nil unless config.Delay is set
 	processes []*process
 	acked     uint64 // number of acknowledged write commands
@@ -99,7 +100,7 @@ func startCluster(ctx context.Context, c clusterConfig) (_ *cluster, err error) 
 	var addrs []string
 	var ids []int
 	for i := range c.Replicas {
-		p, err := host.ReservePort()
+		p, err := ports.ReservePort()
 		if err != nil {
 			return nil, err
 		}

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/env"
-	"github.com/paxbench/paxbench/bench/output"
 	"github.com/paxbench/paxbench/bench/peers/peer"
 	"github.com/paxbench/paxbench/bench/peerstable"
 	"github.com/paxbench/paxbench/internal/base/bounded"
+	"github.com/paxbench/paxbench/internal/base/outfile"
 )
 
 // The record types are defined in the main module, which also renders them as tables.
@@ -121,9 +121,9 @@ func checkOutput(path string) error {
 	if path != "" {
 		dir = filepath.Dir(path)
 	}
-	err := output.CheckDir(dir)
+	err := outfile.CheckDir(dir)
 	if _, missing := os.Stat(dir); err == nil && path != "" && missing == nil {
-		err = output.Check(path)
+		err = outfile.Check(path)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: --output %s: %w", errUsage, path, err)
@@ -139,7 +139,7 @@ func writeJSON(path string, v any) error {
 	if err != nil {
 		return err
 	}
-	return output.Write(path, append(b, '\n'))
+	return outfile.Write(path, append(b, '\n'))
 }
 
 // finish completes a record, writes it, and prints its tables. err is the error that ended the measurement, if any. The

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/env"
-	"github.com/paxbench/paxbench/bench/input"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/base/bounded"
 )
@@ -196,7 +195,7 @@ func decode[T any](b []byte, where, kind string) (*T, error) {
 		SchemaVersion int    `json:"schema_version"`
 	}
 	r := new(T)
-	b, err := input.Text(b)
+	b, err := bounded.Text(b)
 	if err == nil {
 		err = bounded.CheckJSON(b)
 	}

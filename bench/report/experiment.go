@@ -158,11 +158,8 @@ func curveChart(points []*experiment.SearchPoint) *chart {
 
 // curveAndRun returns the latency curve and the single run of a record. Each is nil if the record has none.
 func curveAndRun(r experiment.Record) ([]*experiment.SearchPoint, *result.Result) {
-	switch r := r.(type) {
-	case *experiment.SearchRecord:
-		return r.Curve, nil
-	case scenarioRecord:
-		return r.curve, r.run
+	if search, ok := r.(*experiment.SearchRecord); ok {
+		return search.Curve, nil
 	}
 	return nil, experiment.RunOf(r)
 }

@@ -152,13 +152,8 @@ func TestExperimentsStayText(t *testing.T) {
 	checkPage(t, "replay", filled[comparison.Replay]())
 }
 
-// TestBenchmarksStayText is like TestRunsStayText for BENCHMARKS.md, its detail pages and its plots.
+// TestBenchmarksStayText is like TestRunsStayText for BENCHMARKS.md and its plots.
 func TestBenchmarksStayText(t *testing.T) {
-	var runs []Run
-	for _, prefix := range []string{"family-one-a-b", "family-loss-a", "family-learn-a"} {
-		runs = append(runs, Run{prefix + "-" + markupText, filledRuns()[1].Result})
-	}
-	runs = append(runs, filledRuns()...)
 	peers := *filled[Peers]()
 	record, curve := peers.Runs[0].Record, peers.Curves[0].Curve
 	record.Cells = append(record.Cells, peerstable.Cell{API: "call", Size: 16, Outstanding: 1, Block: 1})
@@ -168,20 +163,11 @@ func TestBenchmarksStayText(t *testing.T) {
 		PerSecond: 1})
 	curve.Samples[0].Cell = 0
 
-	made := Benchmarks(runs, peers, filled[experiment.GroupsRecord](), markupText)
+	made := (&Published{runs: filledRuns(), peers: peers, groups: filled[experiment.GroupsRecord]()}).Pages(markupText)
 	checkPlain(t, "BENCHMARKS.md", "markdown", made.Document)
-	for name, text := range made.Details {
-		checkPlain(t, name, "markdown", text)
-	}
 	for _, text := range made.Plots {
 		checkPlain(t, "plot", "html", text)
 	}
-	begin, end := marks("family")
-	tables, err := Fill(begin+end, runs, peers)
-	if err != nil {
-		t.Fatal(err)
-	}
-	checkPlain(t, "tables of the modes", "markdown", tables[len(begin):len(tables)-len(end)])
 
 	block, err := reportBlock(filledRuns()[1].Result.Shown())
 	if fence, _, _ := strings.Cut(strings.TrimSpace(block), "\n"); err != nil || strings.Count(block, fence) != 2 {

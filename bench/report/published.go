@@ -28,8 +28,7 @@ const (
 	exampleRun     = "example"
 )
 
-// Published is a published set: a directory of records whose experiments are listed in its experiments.txt. For a
-// directory without that file, use the functions Benchmarks and Fill.
+// Published is a published set: a directory of records whose experiments are listed in its experiments.txt.
 type Published struct {
 	Experiments []*PublishedExperiment
 
@@ -72,11 +71,12 @@ type PublishedRecord struct {
 	Unanswered [][]int64 `json:"unanswered,omitempty"`
 }
 
-// ReadPublished reads the published set in dir. It returns nil if dir has no experiments.txt.
+// ReadPublished reads the published set in dir.
 func ReadPublished(dir fs.FS) (*Published, error) {
 	text, err := bounded.ReadFS(dir, planFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+		return nil, fmt.Errorf("report: the directory has no %s, which lists what is published; 'paxbench report' "+
+			"shows other records", planFile)
 	}
 	p := &Published{}
 	if err == nil {

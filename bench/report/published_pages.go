@@ -30,7 +30,6 @@ func image(words, where, file string) string {
 // Pages holds the files that Published.Pages generates.
 type Pages struct {
 	Document string            // the contents of BENCHMARKS.md
-	Details  map[string]string // pages with the full reports, by file name; only Benchmarks makes them
 	Plots    map[string]string // SVG plots, by file name within PlotsDir
 }
 
@@ -51,19 +50,14 @@ func (p *Published) Pages(where string) Pages {
 	p.writeTables(&b, where, made.Plots, mainTables...)
 	p.writeChores(&b, where)
 	p.writeWire(&b, where)
-	p.writeRuns(&b, where, made.Plots)
 	p.writeWindow(&b, where, made.Plots)
 	p.writeGroups(&b, where)
 	p.writeTables(&b, where, made.Plots, modesTable)
 	if b.Len() == empty {
 		b.WriteString("Nothing is recorded yet. `paxbench run` measures a cluster on your own machine.\n\n")
 	}
-	if link := plaintext.Link(where+"/", where+"/README.md"); len(p.Experiments) > 0 {
-		fmt.Fprintf(&b, "## How to read the figures\n\n%s`make results` records these figures in %s, and `make report` "+
-			"generates this page.", p.method(allTables...), link)
-	} else {
-		fmt.Fprintf(&b, "`make report` generates this page from the records in %s.", link)
-	}
+	fmt.Fprintf(&b, "## How to read the figures\n\n%s`make results` records these figures in %s, and `make report` "+
+		"generates this page.", p.method(allTables...), plaintext.Link(where+"/", where+"/README.md"))
 	made.Document = strings.TrimRight(b.String(), "\n") + "\n"
 	return made
 }

@@ -7,9 +7,6 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// DefaultRun is the name of the record that shows a run with essentially the default settings.
-const DefaultRun = "default"
-
 // parts names the blocks that `make report` generates inside hand-written documents. Each block sits between two marker
 // lines.
 var parts = []string{"run", "figures", "family", "headlines", "gains", "grid", "method"}

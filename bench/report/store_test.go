@@ -2,13 +2,12 @@ package report
 
 import (
 	"bytes"
-	"strings"
 	"testing"
 
 	"github.com/paxbench/paxbench/bench/result"
 )
 
-// TestOldRecordsAreNotMisread guards against publishing the wrong figures that old records hold: reads of an empty
+// TestOldRecordsAreNotMisread guards against showing the wrong figures that old records hold: reads of an empty
 // store, and a recovery that precedes the first write.
 func TestOldRecordsAreNotMisread(t *testing.T) {
 	var runs []Run
@@ -34,14 +33,12 @@ func TestOldRecordsAreNotMisread(t *testing.T) {
 	old("fault-stall", func(r *result.Result) {
 		r.Faults = []result.Fault{{Kind: "stall-fsync", At: 4e9, Unavailable: 3e6, GapAt: 4.59e9, LongestGap: 120e6, Recovered: 621e6}}
 	})
-	pages := Benchmarks(runs, Peers{}, nil, "results")
-	if strings.Contains(pages.Document, "6,763,051") || !strings.Contains(pages.Document, "every read missed") {
-		t.Error("reads of an empty store are published as reads")
-	}
-	for _, want := range []string{"keys-10m: the store was empty at the start",
-		"after 3.00 ms, 95% of throughput after 710 ms, at most 120 ms"} {
-		if !strings.Contains(pages.Document, want) {
-			t.Errorf("the page lacks %q:\n%s", want, pages.Document)
+	for _, run := range runs[:2] {
+		if !run.Result.Shown().StartedEmpty() {
+			t.Errorf("%s: the empty store goes unnoticed", run.Name)
 		}
+	}
+	if got := runs[2].Result.Shown().Faults[0].Recovered; got != 710e6 {
+		t.Errorf("recovered after %v, which is before the gap has ended", got)
 	}
 }

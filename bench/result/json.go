@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/paxbench/paxbench/bench/input"
 	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/internal/base/bounded"
 )
@@ -46,7 +45,7 @@ func orEmpty[T any](s []T) []T {
 // the schema. It rejects input that is larger than 64 MiB or nested more than 32 levels deep. It corrects
 // the recovery times of old records, which can precede the end of the outage.
 func Decode(src io.Reader) (*Result, error) {
-	text, err := input.Read(src)
+	text, err := bounded.ReadText(src)
 	if err != nil {
 		return nil, fmt.Errorf("result: %w", err)
 	}
@@ -90,7 +89,7 @@ func notRecorded(err error) error {
 // DecodeAll reads consecutive results until the end of src, with the same limits as Decode. It returns an error if
 // there are none. A record of `run --rounds` yields the result of each round.
 func DecodeAll(src io.Reader) (all []*Result, err error) {
-	text, err := input.Read(src)
+	text, err := bounded.ReadText(src)
 	if err != nil {
 		return nil, fmt.Errorf("result: %w", err)
 	}

@@ -82,15 +82,7 @@ func (r *Result) Outcome() string {
 func (r *Result) Met() bool { return !slices.ContainsFunc(r.SLOs, func(s SLO) bool { return !s.Met }) }
 
 // Say adds the run's objective, safety and validity verdicts to a page.
-//
-// The argument must be a *table.Page. As a deprecated alternative, it may be a function with the signature of
-// [table.Page.Say]. Any other type panics.
-func (r *Result) Say(to any) {
-	p, ok := to.(*table.Page)
-	if !ok {
-		r.sayToFunc(to)
-		return
-	}
+func (r *Result) Say(p *table.Page) {
 	for _, lost := range r.lostHosts() {
 		p.Say("HOST", "LOST: %s", lost)
 	}

@@ -193,7 +193,7 @@ type Safety struct {
 	Rejected uint64 `json:"rejected,omitempty"`
 	// NotChecked lists what the audit could not check about a workload.
 	NotChecked []string `json:"not_checked,omitempty"`
-	// CommandsFrom says where a user's program made its commands: "client", or "apply" for a program of v0.5.0.
+	// CommandsFrom says where a user's program made its commands: "client", or "apply" in a record of v0.5.0.
 	CommandsFrom string `json:"commands_from,omitempty"`
 	// Unread lists the members that could not be read back, so their state is unknown.
 	Unread []Unread `json:"not_read_back,omitempty"`

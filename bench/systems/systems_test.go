@@ -18,13 +18,13 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/cluster"
-	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/system"
 	"github.com/paxbench/paxbench/bench/systems/internal/etcd"
 	"github.com/paxbench/paxbench/bench/systems/internal/nats"
 	"github.com/paxbench/paxbench/bench/systems/internal/zookeeper"
+	"github.com/paxbench/paxbench/internal/base/ports"
 )
 
 var systems = []system.System{etcd.System{}, nats.System{}, &zookeeper.System{}}
@@ -376,7 +376,7 @@ func startNode(t *testing.T, s system.System, edit func(*system.Command, system.
 }
 
 func freeAddr(t *testing.T) string {
-	port, err := host.ReservePort()
+	port, err := ports.ReservePort()
 	must(t, err)
 	t.Cleanup(port.Release)
 	return port.Addr

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/disk"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/ops/faultdisk"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -132,7 +132,7 @@ func TestBackupAfterFailover(t *testing.T) {
 	}
 	slow := func(by time.Duration) {
 		t.Helper()
-		order, err := json.Marshal(disk.Conditions{SyncLatency: by})
+		order, err := json.Marshal(faultdisk.Conditions{SyncLatency: by})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -59,7 +59,7 @@ func TestScenarioUsage(t *testing.T) {
 		{[]string{"sweep", "--vary", "nodes=1,3", "--vary", "nodes=5"}, "varied twice"},
 		{[]string{"search"}, "--slo 'p99<5ms'"},
 		{[]string{"search", "--slo", "p99<5ms", "--rate", "100"}, "use --from"},
-		{[]string{"search", "--slo", "p99<5ms", "--repeats", "2"}, "an odd number"},
+		{[]string{"search", "--slo", "p99<5ms", "--rounds", "2"}, "an odd number"},
 	} {
 		code, out, errs := call(nil, c.args...)
 		if code != exitUsage || !strings.Contains(errs, c.want) || out != "" {
@@ -127,7 +127,7 @@ func TestScenarios(t *testing.T) {
 	if strings.Count(out, `"recorded": true`) != kept {
 		t.Errorf("sweep measured again what it had:\n%s", out)
 	}
-	code, out, errs = spawn(t, append([]string{"search", "--slo", "p99<1ns", "--from", "2", "--to", "2", "--repeats",
+	code, out, errs = spawn(t, append([]string{"search", "--slo", "p99<1ns", "--from", "2", "--to", "2", "--rounds",
 		"1"}, smallLoad(t)...)...)
 	missed := code == exitSLO && strings.Contains(out, `"verdict": "none"`)
 	disturbed := code == exitInvalid && strings.Contains(out, `"verdict": "busy"`) // other tests run beside this one

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -54,6 +55,13 @@ func TestKVCommands(t *testing.T) {
 	const txn = `txn {"if":[{"key":"d","version":1}],"then":[{"op":"put","key":"d","value":"2"}],"else":[{"op":"get","key":"d"}]}`
 	expect(txn, exitOK, "succeeded\nd 2\n")
 	expect(txn, exitNoMatch, "does not hold\nd 2 2\n")
+	for _, saved := range []string{"\xef\xbb\xbf{}\r\n", "\xff\xfe{\x00}\x00\r\x00\n\x00"} { // as Windows saves a file
+		cmd := exec.Command(program, "kv", "txn", "--targets", c.addrs[1], "--cluster-id", "7")
+		cmd.Stdin = strings.NewReader(saved)
+		if out, err := cmd.CombinedOutput(); err != nil || string(out) != "succeeded\n" {
+			t.Errorf("kv txn with the input %q: %v, %s", saved, err, out)
+		}
+	}
 	expect(`txn {"iff":[]}`, exitUsage, "iff")
 	expect("delete d --prefix", exitOK, "keys deleted: 1\n")
 	expect("watch --from-position x", exitUsage, "not the position")

@@ -18,10 +18,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -79,7 +79,7 @@ func (c *memberCluster) format(ids ...wire.NodeID) string {
 	for _, id := range ids {
 		some[id] = c.addrs[id]
 	}
-	return cluster.FormatPeers(some)
+	return admin.FormatPeers(some)
 }
 
 func (c *memberCluster) args(id wire.NodeID, more ...string) []string {
@@ -133,7 +133,7 @@ func (c *memberCluster) kill(id wire.NodeID) {
 // waitRecovered waits until a node that lost its data directory has recovered and votes again.
 func (c *memberCluster) waitRecovered(id wire.NodeID) {
 	c.t.Helper()
-	nodes := cluster.Nodes{Cluster: 7, Addrs: []string{c.addrs[id]}}
+	nodes := admin.Nodes{Cluster: 7, Addrs: []string{c.addrs[id]}}
 	var s engine.Status
 	var err error
 	for deadline := time.Now().Add(time.Minute); s.Incarnation == 0; time.Sleep(5 * time.Millisecond) {
@@ -296,7 +296,7 @@ func (l *ledger) count() int {
 }
 
 // rows returns all keys and values stored on the node at addr.
-func (c *memberCluster) rows(ctx context.Context, nodes cluster.Nodes, addr string) map[string]kv.Row {
+func (c *memberCluster) rows(ctx context.Context, nodes admin.Nodes, addr string) map[string]kv.Row {
 	c.t.Helper()
 	n, err := nodes.Dial(ctx, addr, 1)
 	for err != nil && ctx.Err() == nil { // on a busy machine one attempt may time out
@@ -340,7 +340,7 @@ func (c *memberCluster) audit(l *ledger, ids ...wire.NodeID) {
 	l.done.Wait()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
-	nodes := cluster.Nodes{Cluster: 7, TLS: c.clientTLS()}
+	nodes := admin.Nodes{Cluster: 7, TLS: c.clientTLS()}
 	for _, id := range ids {
 		nodes.Addrs = append(nodes.Addrs, c.addrs[id])
 	}

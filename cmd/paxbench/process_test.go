@@ -20,8 +20,9 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench"
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/base/ports"
+	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
@@ -324,7 +325,7 @@ func TestInterrupt(t *testing.T) {
 // server is a running "paxbench serve" process.
 type server struct {
 	cmd   *exec.Cmd
-	ready cluster.Ready
+	ready admin.Ready
 	log   *liveLog
 	input io.WriteCloser
 }
@@ -419,7 +420,7 @@ func (s *server) end(t *testing.T) {
 func freeAddrs(t *testing.T, n int) (addrs []string) {
 	t.Helper()
 	for range n {
-		p, err := cluster.ReservePort()
+		p, err := ports.ReservePort()
 		if err != nil {
 			t.Fatal(err)
 		}

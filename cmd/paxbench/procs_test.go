@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/internal/ops/admin"
 )
 
 // TestServeProcs checks that --procs sets the node's GOMAXPROCS, and that --procs=0 keeps the value from the
@@ -17,9 +17,9 @@ func TestServeProcs(t *testing.T) {
 		t.Run(flag, func(t *testing.T) {
 			t.Parallel()
 			addr := freeAddrs(t, 1)[0]
-			s := startServerIn(t, cluster.WithProcs(os.Environ(), 6),
+			s := startServerIn(t, append(os.Environ(), "GOMAXPROCS=6"),
 				serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+addr, "--bootstrap", flag)...)
-			m, err := cluster.Nodes{Cluster: 7, Addrs: []string{s.ready.Addr}}.Metrics(context.Background(), 0, false)
+			m, err := admin.Nodes{Cluster: 7, Addrs: []string{s.ready.Addr}}.Metrics(context.Background(), 0, false)
 			if err != nil || m.Procs != want {
 				t.Errorf("%d threads, want %d; %v", m.Procs, want, err)
 			}

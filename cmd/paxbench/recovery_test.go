@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -127,7 +127,7 @@ func TestServeRejoin(t *testing.T) {
 type recoveryCluster struct {
 	t     *testing.T
 	addrs []string
-	nodes cluster.Nodes
+	nodes admin.Nodes
 }
 
 // load runs "paxbench load" against the cluster and checks that its safety check covered all three nodes.
@@ -206,5 +206,5 @@ func startThree(t *testing.T) (c *recoveryCluster, dirs []string, servers []*ser
 		dirs[i] = filepath.Join(t.TempDir(), "data")
 		servers[i] = startServer(t, serveArgs(i+1, dirs[i], peers, "--bootstrap")...)
 	}
-	return &recoveryCluster{t: t, addrs: addrs, nodes: cluster.Nodes{Cluster: 7, Addrs: addrs}}, dirs, servers, peers
+	return &recoveryCluster{t: t, addrs: addrs, nodes: admin.Nodes{Cluster: 7, Addrs: addrs}}, dirs, servers, peers
 }

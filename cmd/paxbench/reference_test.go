@@ -30,7 +30,7 @@ Every command and flag. "--help" adds the details of each command, and [Exit cod
 
 `
 
-// TestCommandReference checks that the reference page has today's commands, flags, defaults, ranges and old names. It
+// TestCommandReference checks that the reference page has today's commands, flags, defaults and ranges. It
 // thereby also pins them: a change to any of these shows as a change to the page.
 func TestCommandReference(t *testing.T) {
 	t.Parallel()
@@ -107,9 +107,6 @@ func flagLine(f *pflag.Flag) string {
 	}
 	if s.FlagOnly && s.Section != setting.General {
 		text += ". Only on the command line"
-	}
-	if s.Alias != "" {
-		text += ". Formerly `--" + s.Alias + "`, which still works, and still names the environment variable"
 	}
 	escape := strings.NewReplacer("|", `\|`, "<", `\<`).Replace
 	return fmt.Sprintf("| `%s` | %s | %s |\n", strings.ReplaceAll(strings.TrimSpace(row.Label), "|", `\|`), value, escape(text))

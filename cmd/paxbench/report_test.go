@@ -99,56 +99,40 @@ func TestReportFormats(t *testing.T) {
 	}
 }
 
-// TestBenchmarksCommand checks that the document follows the current records. Removing a record must also remove its
-// plots and pages.
+// TestBenchmarksCommand checks that the command refuses a directory that does not say what is published, and a file
+// whose records would be shown as one.
 func TestBenchmarksCommand(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	results, document := filepath.Join(dir, "results"), filepath.Join(dir, "BENCHMARKS.md")
-	record := recordFile(t, filepath.Join(results, "nodes-3.json"), true)
-	make := func() string {
-		code, out, errs := call(nil, "benchmarks", results, "-o", document)
-		data, err := os.ReadFile(document)
-		if code != exitOK || out != "" || err != nil {
-			t.Fatalf("exit %d, %v, %s", code, err, errs)
-		}
-		return string(data)
+	one, err := os.ReadFile(recordFile(t, filepath.Join(results, "example.json"), true))
+	if code, _, errs := call(nil, "benchmarks", results, "-o", document); code != exitRuntime ||
+		!strings.Contains(errs, "has no experiments.txt") {
+		t.Errorf("without a list of experiments: exit %d, %s", code, errs)
 	}
-	if text := make(); !strings.Contains(text, "](results/plots/nodes-throughput.svg)") ||
-		!strings.Contains(text, "(results/runs.md)") {
-		t.Errorf("got %s", text)
+	publishNothing(t, results)
+	code, _, errs := call(nil, "benchmarks", results, "-o", document)
+	if text, _ := os.ReadFile(document); code != exitOK || !bytes.Contains(text, []byte("Nothing is recorded yet")) {
+		t.Errorf("exit %d, %s\n%s", code, errs, text)
 	}
-	if _, err := os.Stat(filepath.Join(results, "plots", "nodes-throughput.svg")); err != nil {
-		t.Error(err)
-	}
-	details := filepath.Join(results, "runs.md")
-	if text, err := os.ReadFile(details); err != nil || !strings.Contains(string(text), "paxbench") {
-		t.Errorf("%v, %s", err, text)
-	}
-	one, err := os.ReadFile(record)
-	if err := errors.Join(err, os.WriteFile(filepath.Join(results, "two.json"), bytes.Repeat(one, 2),
-		0o644)); err != nil {
+	if err := errors.Join(err, os.WriteFile(filepath.Join(results, "two.json"), bytes.Repeat(one, 2), 0o644)); err != nil {
 		t.Fatal(err)
 	}
 	if code, _, errs := call(nil, "benchmarks", results, "-o", document); code != exitRuntime ||
 		!strings.Contains(errs, "two.json: there are 2 records") {
 		t.Errorf("a file of two records: exit %d, %s", code, errs)
 	}
-	if err := errors.Join(os.Remove(record), os.Remove(filepath.Join(results, "two.json"))); err != nil {
-		t.Fatal(err)
-	}
-	if text := make(); !strings.Contains(text, "Nothing is recorded yet") {
-		t.Errorf("got %s", text)
-	}
-	if left, _ := filepath.Glob(filepath.Join(results, "plots", "*")); len(left) != 0 {
-		t.Errorf("left: %v", left)
-	}
-	if _, err := os.Stat(details); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("the page of all runs is left: %v", err)
-	}
 	if code, _, errs := call(nil, "benchmarks", filepath.Join(dir, "none")); code != exitUsage ||
 		!strings.Contains(errs, "not a directory") {
 		t.Errorf("exit %d, %s", code, errs)
+	}
+}
+
+// publishNothing makes dir a published set without experiments.
+func publishNothing(t *testing.T, dir string) {
+	t.Helper()
+	if err := os.WriteFile(filepath.Join(dir, "experiments.txt"), nil, 0o644); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -205,12 +189,13 @@ func TestWrongInputFiles(t *testing.T) {
 		want string
 	}{
 		{"", 4 << 30, "limit of 64 MiB"},
-		{"", 1 << 10, "zero bytes"},
-		{"\x1f\x8b\x08", 0, "compressed with gzip"},
+		{"", 1 << 10, "invalid character"},
+		{"\x1f\x8b\x08", 0, "uncompressed text"},
 		{strings.Repeat("[", 100_000), 0, "limit of 32 levels"},
 		{`{"faults":[` + strings.Repeat("{},", 500_000) + `{}]}`, 0, "list elements"},
 	} {
 		dir := t.TempDir()
+		publishNothing(t, dir)
 		file := filepath.Join(dir, "wrong.json")
 		err := errors.Join(os.WriteFile(file, []byte(c.text), 0o644),
 			os.Truncate(file, max(c.size, int64(len(c.text)))))
@@ -252,6 +237,7 @@ func TestBracketsInDirectoryName(t *testing.T) {
 	if _, out, errs := call(nil, "compare", dir, dir); !strings.Contains(out, "paxbench compare") {
 		t.Errorf("compare printed no report: %s", errs)
 	}
+	publishNothing(t, dir)
 	stale := recordFile(t, filepath.Join(dir, "plots", "stale.svg"), false)
 	unrelated := recordFile(t, filepath.Join(root, "r1", "plots", "other.svg"), false)
 	if code, _, errs := call(nil, "benchmarks", dir, "-o", filepath.Join(root, "B.md")); code != exitOK {

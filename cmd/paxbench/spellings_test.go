@@ -240,45 +240,6 @@ func TestDidYouMean(t *testing.T) {
 	}
 }
 
-// TestOldNames checks that a renamed setting keeps its old name as a flag, in the environment and in a file, and that
-// only the new name is shown.
-func TestOldNames(t *testing.T) {
-	t.Parallel()
-	for _, c := range []struct{ command, old, name, value string }{
-		{"run", "repeat", "rounds", "7"}, {"sweep", "repeats", "rounds", "7"}, {"search", "repeats", "rounds", "7"},
-		{"systems", "outstanding", "inflight", "7"}, {"subscribe", "count", "limit", "7"},
-		{"subscribe", "node", "targets", "a:7"},
-	} {
-		for _, name := range []string{c.old, c.name} {
-			for source, given := range map[string]struct{ env, args []string }{
-				"flag":        {args: []string{"--" + name, c.value}},
-				"environment": {env: []string{cli.EnvName(name) + "=" + c.value}},
-				"file":        {args: []string{"--config", tempConfig(t, name+": "+c.value+"\n")}},
-			} {
-				_, out, errs := call(given.env, append([]string{c.command, "--print-config"}, given.args...)...)
-				if source == "environment" && name == c.name {
-					continue // that variable belongs to other commands
-				}
-				want := regexp.MustCompile("(?m)^" + c.name + ": '?" + c.value + "'? # " + source)
-				if !want.MatchString(out) || errs != "" || strings.Contains(out, "\n"+c.old+":") {
-					t.Errorf("%s, %s from %s:\n%s%s", c.command, name, source, out, errs)
-				}
-			}
-		}
-	}
-	for _, c := range []struct{ command, env, file, want string }{
-		{"run", "PAXBENCH_ROUNDS=8", "", "rounds: 1 # default"}, // it is meant for compare
-		{"run", "", "repeat: 3\nrounds: 4\n", "rounds: set twice"},
-		{"sweep", "", "repeats: 3\nrepeat: 1 # default\n", "rounds: 3 # file"}, // an older run --print-config
-		{"failover", "", "repeat: 1 # default\n", "kills: "},
-	} {
-		_, out, errs := call(strings.Fields(c.env), c.command, "--print-config", "--config", tempConfig(t, c.file))
-		if !strings.Contains(out+errs, c.want) {
-			t.Errorf("%s with %q%q: want %q in:\n%s%s", c.command, c.env, c.file, c.want, out, errs)
-		}
-	}
-}
-
 // TestNoneReplacesAList checks that a later flag can still override a wrapper script's list, or its "none".
 func TestNoneReplacesAList(t *testing.T) {
 	for _, pair := range [][2]string{{"none", "3"}, {"3", "none"}} {

@@ -13,12 +13,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/internal/adminapi/backupfile"
+	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 )
@@ -71,7 +71,7 @@ func (c *storeCluster) putNext(keys *kvclient.Client) {
 func (c *storeCluster) trimLogs(groups int) {
 	c.t.Helper()
 	keys := c.dial(c.addrs[0])
-	nodes := cluster.Nodes{Cluster: 7, Addrs: c.addrs[:3], Groups: groups}
+	nodes := admin.Nodes{Cluster: 7, Addrs: c.addrs[:3], Groups: groups}
 	testcluster.Eventually(c.t, "all logs are trimmed", func() bool {
 		all, _ := nodes.GroupStatuses(c.t.Context(), nodes.AllGroups()) // a node that does not answer has a zero status
 		if !slices.ContainsFunc(slices.Concat(all...), func(s engine.Status) bool { return s.Trimmed == 0 }) {

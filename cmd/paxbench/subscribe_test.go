@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -44,7 +44,7 @@ type listener struct {
 // listen starts a process that subscribes to the node at addr, beginning at slot from.
 func listen(t *testing.T, addr string, from wire.Slot) *listener {
 	t.Helper()
-	l := &listener{t: t, cmd: exec.Command(program, "subscribe", "--node", addr, "--cluster-id", "7", "--from",
+	l := &listener{t: t, cmd: exec.Command(program, "subscribe", "--targets", addr, "--cluster-id", "7", "--from",
 		strconv.Itoa(int(from)), "--format", "json")}
 	out, err := l.cmd.StdoutPipe()
 	if err != nil {
@@ -138,7 +138,7 @@ func TestBroadcastToProcesses(t *testing.T) {
 		l.until("first-part")
 	}
 
-	id, err := cluster.Nodes{Cluster: 7, Addrs: addrs}.Leader(ctx)
+	id, err := admin.Nodes{Cluster: 7, Addrs: addrs}.Leader(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -212,7 +212,7 @@ func TestSubscribeToTrimmedLog(t *testing.T) {
 	startServer(t, serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+addr, "--bootstrap", "--snapshot-bytes",
 		"1MiB", "--retain-bytes", "1B")...)
 	subscribe := func(args ...string) (int, string, string) {
-		return spawn(t, append([]string{"subscribe", "--node", addr, "--cluster-id", "7", "--count", "1"}, args...)...)
+		return spawn(t, append([]string{"subscribe", "--targets", addr, "--cluster-id", "7", "--limit", "1"}, args...)...)
 	}
 	trimmed := ""
 	for range 20 { // write until a snapshot has trimmed the log
@@ -243,19 +243,15 @@ func TestSubscribeRefusals(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	cl, err := cluster.Start(t.Context(),
-		cluster.Config{Nodes: 1, Dir: t.TempDir(), InProcess: true, Settings: cluster.DefaultSettings()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cl.Close()
-	node, id := cl.Addrs()[0], strconv.FormatUint(uint64(cl.ID()), 10)
+	addr := freeAddrs(t, 1)[0]
+	node := startServer(t, serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+addr, "--bootstrap")...).ready.Addr
+	const id = "7"
 	for want, args := range map[string][]string{
-		"--node " + silent.Addr().String(): {"--node", silent.Addr().String(), "--cluster-id", "7"},
-		"--cluster-id 9: ":                 {"--node", node, "--cluster-id", "9"},
-		"--group 3: ":                      {"--node", node, "--cluster-id", id, "--group", "3"},
+		"--targets " + silent.Addr().String(): {"--targets", silent.Addr().String(), "--cluster-id", id},
+		"--cluster-id 9: ":                    {"--targets", node, "--cluster-id", "9"},
+		"--group 3: ":                         {"--targets", node, "--cluster-id", id, "--group", "3"},
 	} {
-		if code, _, errs := call(nil, append([]string{"subscribe", "--count", "1"}, args...)...); code != exitRuntime ||
+		if code, _, errs := call(nil, append([]string{"subscribe", "--limit", "1"}, args...)...); code != exitRuntime ||
 			!strings.Contains(errs, want) {
 			t.Errorf("exit %d, %q is not in: %s", code, want, errs)
 		}
@@ -281,7 +277,7 @@ func TestSubscribeToPausedNode(t *testing.T) {
 	if _, err := c.Do(t.Context(), kv.AppendPut(nil, []byte("key"), nil)); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(program, "subscribe", "--node", addr, "--cluster-id", "7")
+	cmd := exec.Command(program, "subscribe", "--targets", addr, "--cluster-id", "7")
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

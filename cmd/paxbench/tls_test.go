@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -51,7 +51,7 @@ func TestMoveToTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	nodes := cluster.Nodes{Cluster: 7, Addrs: []string{c.addrs[1]}, TLS: secure}
+	nodes := admin.Nodes{Cluster: 7, Addrs: []string{c.addrs[1]}, TLS: secure}
 	done := uint64(0)
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 		s, err := nodes.Status(t.Context(), 0)

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/cluster"
+	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/internal/test/testrelease"
@@ -308,7 +308,7 @@ func TestUpgradeRepairs(t *testing.T) {
 				l.goesOn(t)
 				damageMiddle(t, c.dirs[2])
 				c.run(builds[2], 2, "--rejoin")
-				nodes := cluster.Nodes{Cluster: 7, Addrs: []string{c.addrs[2]}}
+				nodes := admin.Nodes{Cluster: 7, Addrs: []string{c.addrs[2]}}
 				for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 					s, err := nodes.Status(t.Context(), 0)
 					if err == nil && s.Role != "suspect" {

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/disk"
+	"github.com/paxbench/paxbench/internal/ops/faultdisk"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -25,7 +25,7 @@ type activeFault struct {
 	// effective is when the fault took effect, if injecting it takes noticeable time.
 	effective time.Time
 
-	counts []disk.Counts // disk counters at the time of injection, indexed by node ID
+	counts []faultdisk.Counts // disk counters at the time of injection, indexed by node ID
 }
 
 func (n *activeFault) note(format string, args ...any) {

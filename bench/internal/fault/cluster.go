@@ -5,8 +5,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/disk"
 	"github.com/paxbench/paxbench/bench/proxy"
+	"github.com/paxbench/paxbench/internal/ops/faultdisk"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -39,8 +39,8 @@ type Proxied interface {
 // Instrumented is a Node whose process can simulate disk faults.
 type Instrumented interface {
 	TearsWrites() bool // whether a power loss tears a write
-	BreakDisk(ctx context.Context, c disk.Conditions) (disk.Counts, error)
-	MendDisk(ctx context.Context, limit time.Duration) (counts disk.Counts, lastWords string, err error)
+	BreakDisk(ctx context.Context, c faultdisk.Conditions) (faultdisk.Counts, error)
+	MendDisk(ctx context.Context, limit time.Duration) (counts faultdisk.Counts, lastWords string, err error)
 }
 
 // Replacer is a Cluster that can change its members.

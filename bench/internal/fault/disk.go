@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/disk"
 	"github.com/paxbench/paxbench/bench/internal/host"
+	"github.com/paxbench/paxbench/internal/ops/faultdisk"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -50,13 +50,13 @@ func (n *activeFault) tearWrite(target Node, torn *atomic.Int32) error {
 	if !ok || !node.TearsWrites() {
 		return nil
 	}
-	first, err := node.BreakDisk(n.ctx, disk.Conditions{Tear: true})
+	first, err := node.BreakDisk(n.ctx, faultdisk.Conditions{Tear: true})
 	begin := time.Now()
 	waits := func() bool {
 		return time.Since(begin) < tearLimit || torn.Load() == 0 && time.Since(begin) < firstTearLimit
 	}
 	for now := first; err == nil && waits(); time.Sleep(time.Millisecond) {
-		if now, err = node.BreakDisk(n.ctx, disk.Conditions{Tear: true}); now.Stalled > first.Stalled {
+		if now, err = node.BreakDisk(n.ctx, faultdisk.Conditions{Tear: true}); now.Stalled > first.Stalled {
 			torn.Add(1)
 			break
 		}
@@ -92,22 +92,22 @@ func (n *activeFault) thaw() error {
 }
 
 // conditions returns the disk conditions that implement the fault.
-func (n *activeFault) conditions() disk.Conditions {
+func (n *activeFault) conditions() faultdisk.Conditions {
 	switch n.Kind {
 	case SlowFsync:
-		return disk.Conditions{SyncLatency: n.Params.Latency}
+		return faultdisk.Conditions{SyncLatency: n.Params.Latency}
 	case StallFsync:
-		return disk.Conditions{Stall: true}
+		return faultdisk.Conditions{Stall: true}
 	case FailFsync:
-		return disk.Conditions{FailSync: true}
+		return faultdisk.Conditions{FailSync: true}
 	case DiskFull:
-		return disk.Conditions{Full: n.Params.Full}
+		return faultdisk.Conditions{Full: n.Params.Full}
 	}
 	panic("BUG: cluster: " + string(n.Kind) + " is not a disk fault")
 }
 
 func (n *activeFault) breakDisk() error {
-	n.counts = make([]disk.Counts, n.i.Nodes+1)
+	n.counts = make([]faultdisk.Counts, n.i.Nodes+1)
 	return forEach(n.Nodes, func(id wire.NodeID) (err error) {
 		n.counts[id], err = n.i.Cluster.Node(id).(Instrumented).BreakDisk(n.ctx, n.conditions())
 		return err
@@ -120,7 +120,7 @@ const exitLimit = 10 * time.Second
 // repairDisk clears the disk conditions and restarts the nodes that exited because of them. It returns an error if a
 // node kept running after a failed fsync, which is a bug in the engine.
 func (n *activeFault) repairDisk() error {
-	counts, words := make([]disk.Counts, len(n.counts)), make([]string, len(n.counts))
+	counts, words := make([]faultdisk.Counts, len(n.counts)), make([]string, len(n.counts))
 	err := forEach(n.Nodes, func(id wire.NodeID) (err error) {
 		counts[id], words[id], err = n.i.Cluster.Node(id).(Instrumented).MendDisk(n.ctx, exitLimit)
 		return err
@@ -139,7 +139,7 @@ func (n *activeFault) repairDisk() error {
 	return n.start()
 }
 
-func (n *activeFault) noteCounts(node wire.NodeID, c disk.Counts) {
+func (n *activeFault) noteCounts(node wire.NodeID, c faultdisk.Counts) {
 	for _, w := range []struct {
 		n     uint64
 		words string

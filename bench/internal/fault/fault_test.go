@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/disk"
 	"github.com/paxbench/paxbench/bench/proxy"
+	"github.com/paxbench/paxbench/internal/ops/faultdisk"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -39,7 +39,7 @@ func TestParseFault(t *testing.T) {
 				Reset: time.Second}, At: time.Second, For: time.Second},
 		"slow-fsync:all:latency=7ms@1s+1s": {Kind: SlowFsync, Target: "all",
 			Params: Params{Latency: 7 * time.Millisecond}, At: time.Second, For: time.Second},
-		"disk-full:full=grow@1s+1s": {Kind: DiskFull, Target: "leader", Params: Params{Full: disk.FullGrow},
+		"disk-full:full=grow@1s+1s": {Kind: DiskFull, Target: "leader", Params: Params{Full: faultdisk.FullGrow},
 			At: time.Second, For: time.Second},
 		"overload:x=2.5@1s+1s": {Kind: Overload, Params: Params{Factor: 2.5}, At: time.Second,
 			For: time.Second},

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/disk"
 	"github.com/paxbench/paxbench/bench/proxy"
+	"github.com/paxbench/paxbench/internal/ops/faultdisk"
 )
 
 // FaultKind names a kind of fault.
@@ -126,7 +126,7 @@ func init() {
 			heal: (*activeFault).repairDisk,
 			help: "Makes fsync on the target fail with EIO. The node no longer knows what is on its disk, so it must " +
 				"exit with an error. It is restarted when the fault ends."},
-		{name: DiskFull, target: TargetLeader, params: []string{"full"}, defaults: Params{Full: disk.FullWrite},
+		{name: DiskFull, target: TargetLeader, params: []string{"full"}, defaults: Params{Full: faultdisk.FullWrite},
 			need:   needDisk,
 			inject: (*activeFault).breakDisk, heal: (*activeFault).repairDisk,
 			help: "Makes disk writes on the target fail with ENOSPC. The node rejects writes, keeps its data, and " +

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/disk"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/proxy"
 	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/ops/faultdisk"
 )
 
 // Params are a fault's parameters. Each kind accepts a subset of them. A zero field means that the parameter was not
@@ -24,7 +24,7 @@ type Params struct {
 	Jitter    time.Duration
 	Bandwidth int64         // bytes per second in each direction
 	Reset     time.Duration // mean time between resets of a link's connections
-	Full      disk.Full
+	Full      faultdisk.Full
 	Factor    float64 // multiplier for the request rate
 }
 
@@ -102,11 +102,11 @@ var params = []param{
 	{"full", "write (all writes fail) or grow (only writes that need new space fail)",
 		func(p *Params) string { return string(p.Full) },
 		func(p *Params, v string) error {
-			if f := disk.Full(v); f == disk.FullWrite || f == disk.FullGrow {
+			if f := faultdisk.Full(v); f == faultdisk.FullWrite || f == faultdisk.FullGrow {
 				p.Full = f
 				return nil
 			}
-			return oneOf(string(disk.FullWrite), string(disk.FullGrow))
+			return oneOf(string(faultdisk.FullWrite), string(faultdisk.FullGrow))
 		}},
 	{"x", "the factor by which to multiply the rate, as in 2",
 		func(p *Params) string {

@@ -17,6 +17,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/slowsync"
 	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/base/child"
+	"github.com/paxbench/paxbench/internal/base/ports"
 )
 
 // Local is this machine, used without an agent. Its ports are on the loopback interface.
@@ -24,7 +25,7 @@ type Local struct {
 	dir    string
 	ip     netip.Addr // where ports are reserved
 	mu     sync.Mutex
-	ports  []*Port
+	ports  []*ports.Port
 	nodes  []Process              // the processes that have a log, including some that have exited
 	limits map[int]*cpuLimit      // by node
 	meters map[int]*throttleMeter // by node
@@ -67,7 +68,7 @@ func (*Local) Open(_ context.Context, path string, tail int64) (io.ReadCloser, e
 }
 
 func (l *Local) ReservePort(context.Context) (string, error) {
-	port, err := reservePort(l.ip)
+	port, err := ports.ReservePortOn(l.ip)
 	if err != nil {
 		return "", err
 	}

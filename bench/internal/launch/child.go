@@ -6,13 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"time"
 
-	"github.com/paxbench/paxbench/bench/disk"
 	"github.com/paxbench/paxbench/bench/internal/host"
-	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/base/child"
 	"github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/internal/ops/faultdisk"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 )
 
@@ -22,7 +20,7 @@ const ProgramCommand = "node"
 // ProgramNode is the second argument of such a program, as JSON, if it is to run a node.
 type ProgramNode struct {
 	nodeconfig.NodeConfig
-	Workload bool // the clients send the commands of the program's workload
+	Workload bool // always true; a program of v0.9.0 refuses to start without it
 	Pprof    bool
 }
 
@@ -40,9 +38,9 @@ func startChild(ctx context.Context, m *Member, nc nodeconfig.NodeConfig) (runne
 	if c.NodeBinary != "" {
 		scope = child.Tree
 		if c.Disks {
-			nc.Disk = disk.New() // tells the child to create its own
+			nc.Disk = faultdisk.New() // tells the child to create its own
 		}
-		config, err := json.Marshal(ProgramNode{nc, !c.NullLoad, c.Pprof})
+		config, err := json.Marshal(ProgramNode{nc, true, c.Pprof})
 		if err != nil {
 			return nil, err
 		}
@@ -64,11 +62,11 @@ func startChild(ctx context.Context, m *Member, nc nodeconfig.NodeConfig) (runne
 	}
 	p.syncTime = c.SyncTime
 	if c.SyncTime > 0 {
-		if _, err := p.setDisk(ctx, disk.Conditions{}, false); err != nil {
+		if _, err := p.setDisk(ctx, faultdisk.Conditions{}, false); err != nil {
 			return nil, errors.Join(err, p.Kill())
 		}
 	}
-	m.pprof, *m.processes = p.Ready.Pprof, append(*m.processes, p)
+	m.pprof = p.Ready.Pprof
 	return p, nil
 }
 
@@ -79,18 +77,4 @@ func MemoryShare(c *Cluster) (bytes int64, ok bool) {
 		return 0, false
 	}
 	return machine.MemoryShare(c.config.Nodes + 1)
-}
-
-// DeadCPU returns the CPU time, user and system, of the member's processes that have exited.
-//
-// Deprecated: Read CPUNanos in the node's metrics.
-func (m *Member) DeadCPU() (sum time.Duration) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, p := range *m.processes {
-		if await.Closed(p.Exited()) {
-			sum += time.Duration(p.Exit().CPU)
-		}
-	}
-	return sum
 }

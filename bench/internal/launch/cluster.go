@@ -48,8 +48,6 @@ type Config struct {
 	Binary string
 	// NodeBinary, if set, is a program that calls custom.Main. The nodes run it instead of Binary.
 	NodeBinary string
-	// NullLoad says that NodeBinary must make up its own commands, as programs of v0.5.0 do. Later ones refuse to start.
-	NullLoad bool
 	// Settings are the engine settings that all nodes use.
 	Settings nodeconfig.Settings
 	// Procs is the GOMAXPROCS of each child process. If it is zero, children inherit it from the environment.
@@ -127,7 +125,7 @@ func StartAt(ctx context.Context, config Config, site *host.Site) (*Cluster, err
 // prepare reserves the ports and creates the certificates and proxies.
 func (c *Cluster) prepare(ctx context.Context) (err error) {
 	for i, place := range c.site.Nodes {
-		m := &Member{cluster: c, node: wire.NodeID(i + 1), place: place, processes: new([]*Process)}
+		m := &Member{cluster: c, node: wire.NodeID(i + 1), place: place}
 		m.id.Store(uint32(m.node))
 		if c.config.Placed {
 			if m.advertised, err = place.Host.ReservePort(ctx); err != nil {

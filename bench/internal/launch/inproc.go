@@ -8,8 +8,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/disk"
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/ops/faultdisk"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"golang.org/x/sys/unix"
 )
@@ -26,8 +26,8 @@ func startInProcess(m *Member, nc nodeconfig.NodeConfig) (runner, error) {
 		return nil, fmt.Errorf("cluster: log of node %d: %w", m.node, err)
 	}
 	if d := m.cluster.config.SyncTime; d > 0 {
-		nc.Disk = disk.New()
-		nc.Disk.Set(disk.Conditions{SyncTime: d})
+		nc.Disk = faultdisk.New()
+		nc.Disk.Set(faultdisk.Conditions{SyncTime: d})
 	}
 	node, err := openWithRetry(nc, slog.New(slog.NewTextHandler(log, nil)))
 	if err != nil {
@@ -67,8 +67,8 @@ func (r inProcess) stop(time.Duration) error { return r.Kill() }
 func (inProcess) Pause() error               { return ErrNeedsProcess }
 func (inProcess) Resume() error              { return ErrNeedsProcess }
 
-func (inProcess) setDisk(context.Context, disk.Conditions, bool) (disk.Counts, error) {
-	return disk.Counts{}, ErrNeedsProcess
+func (inProcess) setDisk(context.Context, faultdisk.Conditions, bool) (faultdisk.Counts, error) {
+	return faultdisk.Counts{}, ErrNeedsProcess
 }
 
 func (inProcess) exited(context.Context, time.Duration) string { return "" }

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/disk"
 	"github.com/paxbench/paxbench/bench/internal/host"
+	"github.com/paxbench/paxbench/internal/ops/faultdisk"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -33,9 +33,6 @@ type Member struct {
 	paused bool
 	starts int // the number of successful starts
 	pprof  string
-
-	// processes holds every process that the member has started, for DeadCPU. The pointer keeps Member comparable.
-	processes *[]*Process
 }
 
 // runner controls one run of a node, from its start to its exit.
@@ -46,7 +43,7 @@ type runner interface {
 	Resume() error
 	// setDisk applies new conditions to the node's disk and returns the disk's counters. If mayEnd is true, the node is
 	// allowed to exit because of the conditions, and such an exit is not reported as a cluster failure.
-	setDisk(ctx context.Context, c disk.Conditions, mayEnd bool) (disk.Counts, error)
+	setDisk(ctx context.Context, c faultdisk.Conditions, mayEnd bool) (faultdisk.Counts, error)
 	// exited waits up to limit for the node to exit on its own, and returns its exit status and last log line. It
 	// returns "" if the node is still running.
 	exited(ctx context.Context, limit time.Duration) (lastWords string)
@@ -189,16 +186,16 @@ func (m *Member) PID() int {
 // BreakDisk applies the conditions to the node's disk and returns the disk's counters so far. The conditions are in
 // effect when it returns. Failing syncs or a full disk may make the node exit. Such an exit is not a cluster failure;
 // MendDisk reports it.
-func (m *Member) BreakDisk(ctx context.Context, c disk.Conditions) (disk.Counts, error) {
+func (m *Member) BreakDisk(ctx context.Context, c faultdisk.Conditions) (faultdisk.Counts, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.run == nil {
-		return disk.Counts{}, fmt.Errorf("cluster: node %d is down", m.node)
+		return faultdisk.Counts{}, fmt.Errorf("cluster: node %d is down", m.node)
 	}
 	mayEnd := c.FailSync || c.Full != ""
 	counts, err := m.run.setDisk(ctx, c, mayEnd)
 	if err != nil && mayEnd && m.run.exited(ctx, goneLimit) != "" {
-		return disk.Counts{}, nil // the conditions took effect and the node exited before we read its reply
+		return faultdisk.Counts{}, nil // the conditions took effect and the node exited before we read its reply
 	}
 	return counts, err
 }
@@ -209,15 +206,15 @@ const goneLimit = time.Second
 // MendDisk repairs the node's disk by clearing all conditions, and returns the disk's counters. If the node has exited,
 // or a sync has failed so that it should exit, MendDisk waits up to limit for the exit and returns the exit status and
 // last log line in lastWords. Otherwise lastWords is "".
-func (m *Member) MendDisk(ctx context.Context, limit time.Duration) (counts disk.Counts, lastWords string, err error) {
+func (m *Member) MendDisk(ctx context.Context, limit time.Duration) (counts faultdisk.Counts, lastWords string, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.run == nil {
 		return counts, "", fmt.Errorf("cluster: node %d is down", m.node)
 	}
-	counts, err = m.run.setDisk(ctx, disk.Conditions{}, true)
+	counts, err = m.run.setDisk(ctx, faultdisk.Conditions{}, true)
 	if err == nil && counts.Failed == 0 {
-		_, err = m.run.setDisk(ctx, disk.Conditions{}, false)
+		_, err = m.run.setDisk(ctx, faultdisk.Conditions{}, false)
 		return counts, "", err
 	}
 	if lastWords = m.run.exited(ctx, limit); lastWords == "" {

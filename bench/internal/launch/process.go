@@ -8,10 +8,10 @@ import (
 	"io"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/disk"
 	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/ops/admin"
+	"github.com/paxbench/paxbench/internal/ops/faultdisk"
 )
 
 // answerLimit is how long a node may take to reply to a disk control request. It is generous because a machine can
@@ -22,7 +22,7 @@ const answerLimit = 20 * time.Second
 type Process struct {
 	*host.Daemon
 	Ready    admin.Ready
-	answers  chan disk.Answer
+	answers  chan faultdisk.Answer
 	syncTime time.Duration // a part of all disk conditions
 }
 
@@ -33,7 +33,7 @@ func StartProcess(ctx context.Context, h host.Host, name string, c host.Command,
 	if err != nil {
 		return nil, err
 	}
-	p, ready := &Process{Daemon: d, answers: make(chan disk.Answer, 1)}, make(chan admin.Ready, 1)
+	p, ready := &Process{Daemon: d, answers: make(chan faultdisk.Answer, 1)}, make(chan admin.Ready, 1)
 	go p.readOutput(ready)
 	select {
 	case p.Ready = <-ready:
@@ -58,7 +58,7 @@ func (p *Process) readOutput(ready chan<- admin.Ready) {
 		if json.Unmarshal(lines.Bytes(), &r) == nil && r.Ready {
 			await.Offer(ready, r) // ignore a duplicate Ready line
 		}
-		var a disk.Answer
+		var a faultdisk.Answer
 		if json.Unmarshal(lines.Bytes(), &a) == nil && a.Disk != nil {
 			await.Offer(p.answers, a) // drop an unsolicited reply
 		}
@@ -67,19 +67,19 @@ func (p *Process) readOutput(ready chan<- admin.Ready) {
 }
 
 // setDisk implements runner.setDisk. The member's lock serializes calls.
-func (p *Process) setDisk(ctx context.Context, c disk.Conditions, mayEnd bool) (disk.Counts, error) {
+func (p *Process) setDisk(ctx context.Context, c faultdisk.Conditions, mayEnd bool) (faultdisk.Counts, error) {
 	p.ExpectExit(mayEnd)
 	c.SyncTime = p.syncTime
 	order, err := json.Marshal(c)
 	if err != nil {
-		return disk.Counts{}, err
+		return faultdisk.Counts{}, err
 	}
 	select {
 	case <-p.answers: // discard a late reply to an abandoned request
 	default:
 	}
 	if _, err := p.In().Write(append(order, '\n')); err != nil {
-		return disk.Counts{}, fmt.Errorf("cluster: send a disk control request to %s: %w", p.Name(), err)
+		return faultdisk.Counts{}, fmt.Errorf("cluster: send a disk control request to %s: %w", p.Name(), err)
 	}
 	select {
 	case a := <-p.answers:
@@ -91,11 +91,11 @@ func (p *Process) setDisk(ctx context.Context, c disk.Conditions, mayEnd bool) (
 		}
 		return a.Counts, nil
 	case <-p.Exited():
-		return disk.Counts{}, p.ExitError()
+		return faultdisk.Counts{}, p.ExitError()
 	case <-time.After(answerLimit):
-		return disk.Counts{}, fmt.Errorf("cluster: %s did not reply to a disk control request", p.Name())
+		return faultdisk.Counts{}, fmt.Errorf("cluster: %s did not reply to a disk control request", p.Name())
 	case <-ctx.Done():
-		return disk.Counts{}, context.Cause(ctx)
+		return faultdisk.Counts{}, context.Cause(ctx)
 	}
 }
 

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/disk"
 	"github.com/paxbench/paxbench/internal/ops/admin"
+	"github.com/paxbench/paxbench/internal/ops/faultdisk"
 	"golang.org/x/sys/unix"
 )
 
@@ -225,7 +225,7 @@ func TestUnexpectedExit(t *testing.T) {
 // exit is expected and must not abort the run. After a condition that does not explain an exit, it must be reported as
 // an error.
 func TestBrokenDiskEndsNodeAtOnce(t *testing.T) {
-	for _, conditions := range []disk.Conditions{{FailSync: true}, {Stall: true}} {
+	for _, conditions := range []faultdisk.Conditions{{FailSync: true}, {Stall: true}} {
 		c, err := fakeCluster(t, "dies on request", 1)
 		if err != nil {
 			t.Fatal(err)

@@ -295,7 +295,7 @@ func (c *collector) end(ctx context.Context) spent {
 			continue // the node never answered; zeros would wrongly suggest that it was idle
 		}
 		if t.last.WAL.Count > 0 {
-			s.logTimes = append(s.logTimes, cmp.Or(t.last.PerCommand.Disk.Mean, t.last.WAL.Mean)) // older builds have only WAL
+			s.logTimes = append(s.logTimes, t.last.PerCommand.Disk.Mean)
 		}
 		s.tunings = append(s.tunings, t.last.Tuning)
 		if t.throttling.Cores > 0 {

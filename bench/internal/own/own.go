@@ -128,7 +128,7 @@ func (r *Subject) Start(ctx context.Context, site *host.Site) (err error) {
 		slices.ContainsFunc(c.Faults, func(f fault.Fault) bool { return f.Kind == fault.PowerLoss })
 	r.cluster, err = launch.StartAt(ctx, launch.Config{
 		Nodes: c.Nodes, Dir: filepath.Join(c.Dir, runner.ClusterDir), InProcess: c.InProcess,
-		Binary: cmp.Or(c.ServeBinary, c.Binary), Links: c.Network, NullLoad: r.program == nil,
+		Binary: cmp.Or(c.ServeBinary, c.Binary), Links: c.Network,
 		NodeBinary: c.NodeBinary, Settings: c.Engine, Procs: c.Procs, Pprof: c.ProfileDir != "", Encrypt: c.Encrypt,
 		Network: c.ProxyFaults(), Disks: fault.NeedDisk(c.Faults) || tears || c.engineSyncTime() > 0, Tears: tears,
 		SyncTime: c.engineSyncTime(), Prefer: wire.NodeID(c.Leader), Placed: len(c.Load.Places) > 0,

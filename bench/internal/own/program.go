@@ -16,7 +16,6 @@ import (
 
 	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/internal/launch"
-	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
@@ -28,7 +27,7 @@ import (
 
 // This file has both sides of the protocol with a user's program, which has a workload; see package custom. With the
 // arguments launch.ProgramCommand and ProgramClient, the program prints a line that describes its workload, and then acts
-// as a generator process. A program of v0.5.0 exits instead.
+// as a generator process.
 const (
 	ProgramClient = "client"
 	greeting      = "paxbench workload 1: "
@@ -86,11 +85,13 @@ func (r *Subject) Check(ctx context.Context, _ *host.Site) error {
 	if p.path == "" {
 		return nil
 	}
-	switch err := p.ask(ctx, c.Dir); {
-	case err != nil && c.Workload == "":
-		return ctx.Err() // a program of an older release makes up its own commands; any other fails as a node
-	case err != nil:
-		return fmt.Errorf("--workload %s must be a program that calls custom.Serve, built from this version: %w", p.path, err)
+	if err := p.ask(ctx, c.Dir); err != nil {
+		flag := "--workload"
+		if c.Workload == "" {
+			flag = "--node-binary"
+		}
+		return fmt.Errorf("%s %s must be a program that calls custom.Serve or custom.Main, built from this version: %w",
+			flag, p.path, err)
 	}
 	r.program = p
 	c.Load.Warmup += c.Load.Settle // a generator process cannot end its warm-up early
@@ -212,12 +213,6 @@ func (g *generator) setUp(ctx context.Context) error {
 // describeProgram records the user's workload, and what the audit could not check about it.
 func (r *Subject) describeProgram(out *result.Result) {
 	p, s := r.program, &out.Safety
-	if p == nil && r.config.NodeBinary != "" {
-		runner.Note(out, "the node program is of an older release, so it made its commands inside Apply, and ran at "+
-			"version 0; rebuild it")
-		s.CommandsFrom = "apply"
-		s.NotChecked = append(s.NotChecked, "whether the results were right")
-	}
 	if p == nil {
 		return
 	}

@@ -61,15 +61,12 @@ func (r *Subject) settingsOf(ctx context.Context, i int, s nodeconfig.Settings) 
 	if err == nil {
 		return reported, nil
 	}
-	m, err := r.nodes.Metrics(ctx, i, false) // a program of v0.6.0 and an auxiliary node report only these
+	m, err := r.nodes.Metrics(ctx, i, false) // an auxiliary node reports only these
 	return withTuning(s, m.Tuning), err
 }
 
-// withTuning returns s with the settings that a node's metrics show. Older builds show none.
+// withTuning returns s with the settings that a node's metrics show.
 func withTuning(s nodeconfig.Settings, t engine.Tuning) nodeconfig.Settings {
-	if t == (engine.Tuning{}) {
-		return s
-	}
 	s.Window = t.Window
 	s.BatchBytes = t.BatchBytes
 	s.BatchDelay = t.BatchDelay

@@ -122,10 +122,7 @@ func (r *Session) faults(out *result.Result) {
 		out.Faults = append(out.Faults, f)
 	}
 	result.MeasureFaults(out.Faults, r.loaded)
-	if len(out.Faults) > 0 && r.loaded.Heatmap == nil && r.lost() == nil {
-		Note(out, "the load generator is of an older build, so an answered read ends an outage of the writes; "+
-			"rebuild the adapter")
-	}
+
 }
 
 func (r *Session) assessFaults(out *result.Result) {

@@ -13,7 +13,6 @@ import (
 type Setting struct {
 	Name  string
 	Short string // one-letter name
-	Alias string // an older name, which still works but is not shown
 
 	// Value is a pointer to the variable, or a Parser. The variable's current value is the default, unless Default is
 	// set.

@@ -16,9 +16,9 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/experiment"
-	"github.com/paxbench/paxbench/bench/output"
 	"github.com/paxbench/paxbench/bench/report"
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/base/outfile"
 	"github.com/paxbench/paxbench/internal/bench/points"
 )
 
@@ -126,7 +126,7 @@ func (r *Recording) run(ctx context.Context, lab *experiment.Lab, dir string) (v
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return "", fmt.Errorf("benchmarks: %w", err)
 	}
-	if err := output.Write(file, append(text, '\n')); err != nil {
+	if err := outfile.Write(file, append(text, '\n')); err != nil {
 		return "", err
 	}
 	for _, s := range record.Summaries {

@@ -19,7 +19,6 @@ import (
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/compare"
 	"github.com/paxbench/paxbench/bench/experiment"
-	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/base/child"
 	"github.com/paxbench/paxbench/internal/bench/timeouts"
@@ -55,7 +54,6 @@ func (p *Plan) First(bench.Config) (bench.Config, error) { return p.Sides[0].Set
 // Run implements experiment.Plan.
 func (p *Plan) Run(ctx context.Context, l *experiment.Lab) (experiment.Record, error) {
 	a, b := &p.Sides[0], &p.Sides[1]
-	notes := p.matchStores()
 	plan := p.Config
 	plan.Stop, plan.Log, plan.Labels = l.Config.Stop, l.Log, [2]string{a.Label, b.Label}
 	plan.Run = func(ctx context.Context, stop <-chan struct{}, o compare.Order) (*result.Result, error) {
@@ -64,7 +62,7 @@ func (p *Plan) Run(ctx context.Context, l *experiment.Lab) (experiment.Record, e
 		l.Config.Debug("%s run %s", s.Program, strings.Join(args, " "))
 		return compare.Spawn(ctx, stop, s.Binary, args, p.Env)
 	}
-	if p.Slices > 0 && a.sliceable(p.Env, l.Log) && b.sliceable(p.Env, l.Log) {
+	if p.Slices > 0 && a.Sliced != nil && b.Sliced != nil {
 		plan.Rates = [2]float64{a.Settings.Load.Rate, b.Settings.Load.Rate}
 		plan.Live = func(_ context.Context, i int, seed uint64) (compare.Session, error) {
 			s := &p.Sides[i]
@@ -81,7 +79,7 @@ func (p *Plan) Run(ctx context.Context, l *experiment.Lab) (experiment.Record, e
 	if err != nil {
 		return nil, err
 	}
-	r.Notes = slices.Concat(r.Notes, p.Notes, notes)
+	r.Notes = append(r.Notes, p.Notes...)
 	return r, nil
 }
 
@@ -108,51 +106,15 @@ func (p *Plan) extend(shortfall float64, sliced bool) (longer bool) {
 	return longer
 }
 
-// matchStores handles the case that only one side's build supports --fill. Unless the user set --fill, it makes both
-// sides start with an empty store. Otherwise one would insert keys while the other overwrote them, which is different
-// work. It returns notes for the report.
-func (p *Plan) matchStores() []string {
-	const never = "--fill=" + bench.FillNever
-	old := [2]bool{p.Sides[0].lacks(p.Env, never), p.Sides[1].lacks(p.Env, never)}
-	if old[0] == old[1] {
-		return nil
-	}
-	i := slices.Index(old[:], false)
-	s := &p.Sides[i]
-	if s.Settings.Load.SM != load.KV || s.Settings.Fill == bench.FillNever {
-		return nil
-	}
-	why := fmt.Sprintf("%c's build cannot fill the store, so ", 'B'-i)
-	if s.Settings.Fill == bench.FillAlways {
-		return []string{why + "only that side started on an empty one, which can look like a change in the program"}
-	}
-	s.Args, s.Lockstep = append(s.Args, never), append(s.Lockstep, never)
-	if s.Sliced != nil {
-		s.Sliced = append(s.Sliced, never)
-	}
-	return []string{why + "both sides started on an empty one"}
-}
-
-// ShareTimeout gives both sides the same timeout. If a side's build has no --timeout, the other side gets its default.
+// ShareTimeout gives both sides the same timeout.
 func (p *Plan) ShareTimeout() error {
 	settings := []result.Config{p.Sides[0].Settings.Recorded(), p.Sides[1].Settings.Recorded()}
 	timeout, err := timeouts.Shared(settings)
 	if err != nil || timeout == 0 {
 		return err
 	}
-	asked := p.Sides[0].Settings.Load.Patience+p.Sides[1].Settings.Load.Patience > 0
-	var settable []*Side
 	for i := range p.Sides {
-		switch s := &p.Sides[i]; {
-		case !s.lacks(p.Env, "--timeout=1s"):
-			settable = append(settable, s)
-		case asked:
-			return fmt.Errorf("--timeout: %s is too old to have this flag; leave it out", s.Program)
-		default:
-			timeout = timeouts.For(settings[i])
-		}
-	}
-	for _, s := range settable {
+		s := &p.Sides[i]
 		s.Settings.Load.Patience = timeout
 		s.Args = append(s.Args, "--timeout="+timeout.String())
 		if s.Sliced != nil {
@@ -162,14 +124,21 @@ func (p *Plan) ShareTimeout() error {
 	return nil
 }
 
-// lacks reports whether the side's binary runs but is too old to support a flag of run.
-func (s *Side) lacks(env []string, flag string) bool {
-	return s.Binary != cluster.SelfBinary && !s.accepts(env, "run", flag) && s.accepts(env, "run")
+// CheckBuilds refuses a side whose build is too old. It would start on an empty store or wait for another time, and the
+// different work would look like a change in the program.
+func (p *Plan) CheckBuilds() error {
+	for i, s := range p.Sides {
+		if s.Binary != cluster.SelfBinary && !s.accepts(p.Env, "--fill=never", "--timeout=1s") && s.accepts(p.Env) {
+			return fmt.Errorf("--binary-%c: %s is too old to be compared with this build; use v0.9.0 or later, or "+
+				"record each side with 'run -o' and compare the files", 'a'+i, s.Program)
+		}
+	}
+	return nil
 }
 
-// accepts reports whether the side's binary knows a command and its flags.
-func (s *Side) accepts(env []string, args ...string) bool {
-	ask := exec.Command(s.Binary, append(args, "--help")...)
+// accepts reports whether the side's binary runs, and knows these flags of the command run.
+func (s *Side) accepts(env []string, flags ...string) bool {
+	ask := exec.Command(s.Binary, slices.Concat([]string{"run"}, flags, []string{"--help"})...)
 	ask.Env = env
 	p, err := child.Start(ask, child.Foreground)
 	return err == nil && p.Wait() == nil
@@ -220,18 +189,6 @@ func (p *Plan) estimate(sliced bool) time.Duration {
 		all += pair // the first pair is a warm-up and is discarded
 	}
 	return all.Round(10 * time.Second)
-}
-
-// sliceable reports whether the side can run in slices. Older binaries lack the slices command, or send no histograms.
-func (s *Side) sliceable(env []string, log func(string, ...any)) bool {
-	if s.Sliced == nil {
-		return false
-	}
-	if !s.accepts(env, "slices", "--records") {
-		log("%s does not support slices with histograms, so each pair is two full runs", s.Program)
-		return false
-	}
-	return true
 }
 
 // Pin opens an executable and returns a /proc path to the open file, so that a rebuild during the comparison does not

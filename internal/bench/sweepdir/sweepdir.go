@@ -12,12 +12,11 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/bench/experiment"
-	"github.com/paxbench/paxbench/bench/input"
-	"github.com/paxbench/paxbench/bench/output"
 	"github.com/paxbench/paxbench/bench/report"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/internal/base/bounded"
+	"github.com/paxbench/paxbench/internal/base/outfile"
 )
 
 const (
@@ -35,8 +34,8 @@ func Write(r *experiment.SweepRecord) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(output.Write(filepath.Join(r.Dir, index), record.Bytes()),
-		output.Write(filepath.Join(r.Dir, Page), page.Bytes()))
+	return errors.Join(outfile.Write(filepath.Join(r.Dir, index), record.Bytes()),
+		outfile.Write(filepath.Join(r.Dir, Page), page.Bytes()))
 }
 
 // Records returns paths without the index and the page of a sweep, which a pattern such as results/* also matches. If
@@ -103,7 +102,7 @@ func Read(dir string, warn func(format string, args ...any)) (*experiment.SweepR
 }
 
 func readIndex(dir string) (*experiment.SweepRecord, error) {
-	text, err := input.ReadFile(filepath.Join(dir, index))
+	text, err := bounded.ReadTextFile(filepath.Join(dir, index))
 	if err != nil {
 		return nil, err
 	}
@@ -143,7 +142,7 @@ func FillRows(r *experiment.SweepRecord, dir string) (missing int) {
 
 // readRuns returns the runs in a file, or nil if it holds an experiment with several configurations.
 func readRuns(file string) ([]*result.Result, error) {
-	text, err := input.ReadFile(file)
+	text, err := bounded.ReadTextFile(file)
 	if err != nil {
 		return nil, err
 	}

@@ -31,7 +31,7 @@ type Nodes struct {
 	asNode bool
 }
 
-// AsNode returns n for a caller whose TLS has a node's certificate. It is not a method, because bench/cluster exports Nodes.
+// AsNode returns n for a caller whose TLS has a node's certificate.
 func AsNode(n Nodes) Nodes {
 	n.asNode = true
 	return n

@@ -27,15 +27,6 @@ func Add(fs *pflag.FlagSet, tables ...setting.Table) {
 		if f := fs.VarPF(v, s.Name, s.Short, s.Usage); v.Type() == "bool" {
 			f.NoOptDefVal = "true"
 		}
-		if normalize := fs.GetNormalizeFunc(); s.Alias != "" {
-			fs.SetNormalizeFunc(func(fs *pflag.FlagSet, name string) pflag.NormalizedName {
-				if name == s.Alias {
-					name = s.Name
-				}
-				return normalize(fs, name)
-			})
-			fs.Lookup(s.Name).Annotations = map[string][]string{"alias": {s.Alias}}
-		}
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
+	"github.com/paxbench/paxbench/internal/base/bounded"
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/ops/kvhttp"
 	"github.com/paxbench/paxbench/wire"
@@ -173,6 +174,29 @@ func (c *kvCommand) check(cmd *cobra.Command) error {
 	return nil
 }
 
+// readInput takes the last argument of put or txn from standard input, if it was left out.
+func (c *kvCommand) readInput(name string) error {
+	var input []byte
+	var err error
+	switch {
+	case name == "put" && len(c.args) == 1:
+		input, err = io.ReadAll(io.LimitReader(c.In, wire.CommandBytesMax+1))
+		if err == nil && len(input) == 0 { // the command before the pipe has probably failed
+			return cli.Usagef(`nothing was written: kv put got no VALUE, and standard input is empty; to store an empty ` +
+				`value, give "" as VALUE`)
+		}
+	case name == "txn" && len(c.args) == 0:
+		input, err = bounded.ReadText(c.In)
+	default:
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("nothing was written: standard input: %w", err)
+	}
+	c.args = append(c.args, string(input))
+	return nil
+}
+
 func (c *kvCommand) run(cmd *cobra.Command, op func(*kvCommand, context.Context) error) error {
 	if err := c.check(cmd); err != nil {
 		return err
@@ -183,17 +207,8 @@ func (c *kvCommand) run(cmd *cobra.Command, op func(*kvCommand, context.Context)
 		return err
 	}
 	c.Begin()
-	if name == "put" && len(c.args) == 1 || name == "txn" && len(c.args) == 0 {
-		// Read before catching signals, so that Ctrl-C ends the wait for input.
-		value, err := io.ReadAll(io.LimitReader(c.In, wire.CommandBytesMax+1))
-		if err != nil {
-			return fmt.Errorf("standard input: %w", err)
-		}
-		if len(value) == 0 && name == "put" { // the command before the pipe has probably failed
-			return cli.Usagef(`nothing was written: kv put got no VALUE, and standard input is empty; to store an empty ` +
-				`value, give "" as VALUE`)
-		}
-		c.args = append(c.args, string(value))
+	if err := c.readInput(name); err != nil { // before catching signals, so that Ctrl-C ends the wait for input
+		return err
 	}
 	ctx, release := cli.Interruptible()
 	defer release()

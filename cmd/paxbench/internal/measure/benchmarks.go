@@ -42,7 +42,7 @@ func newBenchmarks(a *app) *cobra.Command {
 	cli.Add(cmd.Flags(), setting.Table{
 		{Name: "output", Short: "o", Value: &file, Kind: setting.File, Ignored: noPages,
 			Usage: "path of the document; the plots are written to DIRECTORY/plots"},
-		{Name: "readme", Alias: "family", Value: setting.Repeated(&pages, cli.ExpandHome, nil), Kind: setting.File,
+		{Name: "readme", Value: setting.Repeated(&pages, cli.ExpandHome, nil), Kind: setting.File,
 			Ignored: noPages, Usage: "regenerate the marked blocks in this Markdown file; may be repeated"},
 		{Name: "record", Value: &record.Work, Kind: setting.Dir,
 			Usage: "measure the experiments of DIRECTORY/experiments.txt instead, and keep their single runs in this " +
@@ -67,9 +67,6 @@ func recordings(c publish.Config, only string) ([]publish.Recording, error) {
 	set, err := report.ReadPublished(os.DirFS(c.Dir))
 	if err != nil {
 		return nil, err
-	}
-	if set == nil {
-		return nil, cli.Usagef("--record: %s has no experiments.txt, which lists what to record", c.Dir)
 	}
 	parse := func(flags []string) (*bench.Config, setting.Flags, error) {
 		fs, config, err := parseSettings(flags, false)

@@ -69,8 +69,7 @@ full runs, one after the other, and the first pair is discarded as a warm-up. Fl
 have the same effect: --fault, --ops, --slo, --generators, --duration, --warmup, --settle, --history-keys and --profile.
 So do --load-hosts, --system, and a --gate other than throughput, cpu or a percentile. An open loop (--rate) gets
 full runs too, unless you give --slices or --slice, because no operation falls due between slices.
-A build up to v0.6.0 always gets full runs. If either side is another system, both get the default load for other
-systems.
+If either side is another system, both get the default load for other systems.
 
 After --rounds pairs, compare adds pairs until it could detect a change of --detect, or until it reaches --rounds-max
 or --limit. Ctrl-C stops it after the current slices and reports what was measured.
@@ -316,6 +315,9 @@ func (a *app) compareRuns(c *compareConfig) error {
 	}
 	a.chooseSlices(c, both)
 	c.plan.Sides, c.plan.Env, c.plan.Seed = [2]sides.Side{both[0].Side, both[1].Side}, child.Env(a.Environ), c.seed()
+	if err := c.plan.CheckBuilds(); err != nil {
+		return cli.Usagef("%v", err)
+	}
 	if err := c.plan.ShareTimeout(); err != nil {
 		return cli.Usagef("%v", err)
 	}
@@ -388,15 +390,12 @@ func (c *compareConfig) side(i int) (side, error) {
 	if err != nil {
 		return s, cli.Usagef("--%s '%s': %v; 'paxbench run --help' lists the flags", name, shown, err)
 	}
-	if settings.Load.Patience == 0 {
-		fs.Lookup("timeout").Changed = false // a file from --print-config sets it, and an older build would refuse it
-	}
 	s.Args, s.Settings = settingArgs(fs, "seed", "profile", "fault"), *settings
 	if i == 0 {
 		// Do not pass --slo to the baseline, whose build may be too old to know the metric.
 		s.Args = settingArgs(fs, "seed", "profile", "fault", "slo")
 	}
-	for _, f := range settings.Faults { // with their times, which an older build needs
+	for _, f := range settings.Faults { // with their times, so that both sides get the same
 		s.Args = append(s.Args, "--fault="+f.String())
 	}
 	own := runSettings()

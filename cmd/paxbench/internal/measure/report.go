@@ -12,7 +12,6 @@ import (
 
 	"github.com/paxbench/paxbench/bench/compare"
 	"github.com/paxbench/paxbench/bench/experiment"
-	"github.com/paxbench/paxbench/bench/input"
 	"github.com/paxbench/paxbench/bench/report"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/table"
@@ -93,7 +92,7 @@ func (c *reportConfig) checkCount(n int) error {
 // readRecords reads all records in a file, which may hold several, as 'report --format json' writes them. The records
 // are named after name, and numbered if there is more than one.
 func readRecords(file, name string) ([]*record, error) {
-	text, err := input.ReadFile(file)
+	text, err := bounded.ReadTextFile(file)
 	if err != nil {
 		return nil, cli.Usagef("%v", err)
 	}

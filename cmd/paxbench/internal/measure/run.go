@@ -93,7 +93,7 @@ func roundsTable(repeat *experiment.Repeat) setting.Table {
 	retry := retrySetting(&repeat.RetryFor)
 	retry.Ignored = setting.If("rounds", "1", "a single run is never repeated; give --rounds")
 	return setting.In("Rounds", setting.Table{
-		{Name: "rounds", Alias: "repeat", Value: &repeat.Rounds, Range: setting.Between(1, 1<<10,
+		{Name: "rounds", Value: &repeat.Rounds, Range: setting.Between(1, 1<<10,
 			"6 rounds give 95% intervals"),
 			Usage: "number of rounds; with more than one, the report gives medians with intervals"},
 		retry,

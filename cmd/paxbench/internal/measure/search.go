@@ -51,7 +51,7 @@ machine was busy.`,
 			Usage: "highest rate to try, in operations per second; 0 for no limit"},
 		{Name: "precision", Value: setting.Parsed(&p.Precision, parseShare), Default: "5%", Kind: "share",
 			Usage: "stop when the passing and failing rates are this close"},
-		{Name: "rounds", Alias: "repeats", Value: &p.Repeats,
+		{Name: "rounds", Value: &p.Repeats,
 			Range: setting.Between(1, 1<<10, "give the number of runs for each point"),
 			Usage: "runs per rate (an odd number); the majority decides"},
 	}))

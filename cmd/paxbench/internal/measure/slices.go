@@ -23,9 +23,9 @@ func newSlices(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "slices", Short: "One side of compare", Hidden: true, Args: cli.NoArgs}
 	fs := cmd.Flags()
 	cli.Common(cmd, "duration")
-	records := false // compare recognizes an older build by the lack of this flag
-	cli.Add(fs, runTable(&c.Config), setting.Table{{Name: "records", Value: &records, FlagOnly: true,
-		Section: setting.Output, Usage: "send the full record of each slice"}})
+	// v0.9.0 sends the full record of a slice only with --records, and passes that flag to its sides.
+	cli.Add(fs, runTable(&c.Config), setting.Table{{Name: "records", Value: new(bool), FlagOnly: true,
+		Section: setting.Output, Usage: "has no effect"}})
 	a.ConfigFlags(cmd, func() error {
 		deriveSettings(fs, &c.Config)
 		a.Begin()
@@ -34,12 +34,7 @@ func newSlices(a *app) *cobra.Command {
 		ctx, cancel := bench.UntilStopped(ctx, stop)
 		defer cancel()
 		answers := json.NewEncoder(a.Out)
-		send := func(s bench.Slice) error {
-			if !records {
-				s.Run = nil
-			}
-			return answers.Encode(compare.Answer{Slice: &s})
-		}
+		send := func(s bench.Slice) error { return answers.Encode(compare.Answer{Slice: &s}) }
 		safety, err := bench.Slices(ctx, c.Config, sliceRequests(ctx, a.In), send)
 		if err != nil {
 			return runError(err)

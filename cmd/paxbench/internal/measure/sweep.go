@@ -6,9 +6,9 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/experiment"
-	"github.com/paxbench/paxbench/bench/output"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/base/outfile"
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/bench/points"
 	"github.com/spf13/cobra"
@@ -58,7 +58,7 @@ so on. If one combination fails, the others still run.`,
 	cli.Add(fs, setting.In("Sweep", setting.Table{
 		{Name: "vary", Value: setting.Repeated(&c.axes, experiment.ParseAxis, axisContinues), Kind: "setting=values",
 			Complete: completeAxis, Usage: "setting to vary, as in nodes=1,3,5 (repeatable)"},
-		{Name: "rounds", Alias: "repeats", Value: &c.repeats,
+		{Name: "rounds", Value: &c.repeats,
 			Range: setting.Between(1, 1<<10, "give the number of runs for each point"),
 			Usage: "number of interleaved rounds; with more than one, the report gives medians with intervals"},
 		retrySetting(&p.RetryFor),
@@ -83,7 +83,7 @@ so on. If one combination fails, the others still run.`,
 			}
 		}
 		a.RunFlags = c.runFlags
-		if err := output.CheckDir(p.Dir); err != nil {
+		if err := outfile.CheckDir(p.Dir); err != nil {
 			return nil, cli.Usagef("--output %s: %v", p.Dir, err)
 		}
 		return p, nil

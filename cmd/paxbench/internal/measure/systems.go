@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench"
-	"github.com/paxbench/paxbench/bench/output"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/base/outfile"
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/bench/systems"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
@@ -86,7 +86,7 @@ Exit codes: 0 ok, 1 a run failed, 5 safety violated, 6 a run is invalid for anot
 		{Name: "plots", Value: &c.output.plots, Kind: setting.Dir,
 			Usage: "write an SVG picture of each part to this directory"},
 	}), setting.In("Latency", setting.Table{
-		{Name: "inflight", Alias: "outstanding",
+		{Name: "inflight",
 			Value:   setting.Parsed(&p.Outstanding, cli.ListOf(systems.ListMax, count(1<<16))),
 			Default: "1,8,64,256", Kind: "numbers", List: true, Ignored: lacks("latency"),
 			Usage: "numbers of callers; each makes one call at a time, through its own client"},
@@ -180,7 +180,7 @@ Exit codes: 0 ok, 1 a run failed, 5 safety violated, 6 a run is invalid for anot
 		}
 		p.Flags = cli.Quoted(changedArgs(fs, func(name string) bool { return !slices.Contains(localFlags, name) }))
 		if plots := c.output.plots; plots != "" {
-			if err := output.CheckDir(plots); err != nil {
+			if err := outfile.CheckDir(plots); err != nil {
 				return cli.Usagef("--plots %s: %v", plots, err)
 			}
 		}

@@ -50,7 +50,7 @@ within --timeout.`,
 	}
 	fs := cmd.Flags()
 	cli.Add(fs, setting.Table{
-		{Name: "timeout", Alias: "limit", Value: &c.limit, Usage: "time limit for the Porcupine check of each file"},
+		{Name: "timeout", Value: &c.limit, Usage: "time limit for the Porcupine check of each file"},
 		formatSetting(&c.format, "; json prints one object per file"),
 	})
 	return cmd

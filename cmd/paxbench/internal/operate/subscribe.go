@@ -49,12 +49,12 @@ number to skip the commands that you already have.`,
 	}
 	fs := cmd.Flags()
 	connection := c.Settings()
-	connection[0].Alias, connection[0].Usage = "node", "node to read from, as host:port; of several, the first that "+
+	connection[0].Usage = "node to read from, as host:port; of several, the first that " +
 		"answers"
 	cli.Add(fs, connection, setting.Table{
 		{Name: "group", Value: &c.group, Default: 1, Usage: "group whose log to print"},
 		{Name: "from", Value: &c.from, Usage: "first slot to print; 0 for the oldest that the node still has"},
-		{Name: "limit", Alias: "count", Value: &c.count, Usage: "exit after this many commands; 0 for no limit"},
+		{Name: "limit", Value: &c.count, Usage: "exit after this many commands; 0 for no limit"},
 		cli.Format(&c.format, ""),
 	})
 	a.ConfigFlags(cmd, func() error {

@@ -1,6 +1,6 @@
 //go:build !linux || portable
 
-package host
+package ports
 
 import (
 	"errors"
@@ -29,10 +29,8 @@ const (
 // reservedPorts maps each address that this process has reserved to its *Port.
 var reservedPorts sync.Map
 
-// ReservePort reserves an unused port on the loopback interface.
-func ReservePort() (*Port, error) { return reservePort(loopback) }
-
-func reservePort(ip netip.Addr) (*Port, error) {
+// ReservePortOn reserves an unused port at one of this machine's addresses.
+func ReservePortOn(ip netip.Addr) (*Port, error) {
 	start := rand.IntN(portCount) // keeps concurrent runs apart
 	for i := range portCount {
 		r := &Port{Addr: netip.AddrPortFrom(ip, uint16(portFirst+(start+i)%portCount)).String()}
@@ -46,10 +44,10 @@ func reservePort(ip netip.Addr) (*Port, error) {
 		}
 		r.Release()
 		if !errors.Is(err, syscall.EADDRINUSE) {
-			return nil, fmt.Errorf("cluster: reserve a port on %s: %w", ip, err)
+			return nil, fmt.Errorf("reserve a port on %s: %w", ip, err)
 		}
 	}
-	return nil, fmt.Errorf("cluster: ports %d to %d on %s are all in use", portFirst, portFirst+portCount-1, ip)
+	return nil, fmt.Errorf("ports %d to %d on %s are all in use", portFirst, portFirst+portCount-1, ip)
 }
 
 // Release releases the port. It is safe to call more than once.

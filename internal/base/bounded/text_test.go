@@ -1,4 +1,4 @@
-package input
+package bounded
 
 import (
 	"strings"
@@ -14,17 +14,12 @@ func TestText(t *testing.T) {
 		"UTF-8 with a mark":       "\xef\xbb\xbf" + want,
 		"UTF-16, little endian":   "\xff\xfed\x00a\x00t\x00a\x00-\x00d\x00i\x00r\x00:\x00 \x00\xe9\x00\n\x00",
 		"UTF-16, big endian":      "\xfe\xff\x00d\x00a\x00t\x00a\x00-\x00d\x00i\x00r\x00:\x00 \x00\xe9\x00\n",
-		"lines of Windows":        "data-dir: é\r\n",
-		"lines of an old Mac":     "data-dir: é\r",
 		"Windows-1252":            "nodes: 3\ndata-dir: \xe9\n",
-		"UTF-16 without a mark":   "d\x00a\x00",
-		"UTF-32":                  "\xff\xfe\x00\x00d\x00\x00\x00",
 		"nothing":                 "",
 		"a mark and nothing more": "\xef\xbb\xbf",
 	} {
 		text, err := Text([]byte(raw))
-		refused := map[string]string{"Windows-1252": "line 2: byte 0xE9 is not UTF-8",
-			"UTF-16 without a mark": "zero bytes", "UTF-32": "zero bytes"}[name]
+		refused := map[string]string{"Windows-1252": "line 2 is not UTF-8"}[name]
 		empty := name == "nothing" || name == "a mark and nothing more"
 		switch {
 		case refused != "":

@@ -1,6 +1,6 @@
 //go:build !portable
 
-package host
+package ports
 
 import (
 	"fmt"
@@ -24,22 +24,20 @@ type Port struct {
 	fd   int
 }
 
-// ReservePort reserves an unused port on the loopback interface.
-func ReservePort() (*Port, error) { return reservePort(loopback) }
-
-func reservePort(ip netip.Addr) (*Port, error) {
+// ReservePortOn reserves an unused port at one of this machine's addresses.
+func ReservePortOn(ip netip.Addr) (*Port, error) {
 	family, addr := unix.AF_INET6, unix.Sockaddr(&unix.SockaddrInet6{Addr: ip.As16()})
 	if ip.Is4() {
 		family, addr = unix.AF_INET, &unix.SockaddrInet4{Addr: ip.As4()}
 	}
 	fd, err := unix.Socket(family, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return nil, fmt.Errorf("cluster: reserve a port: socket: %w", err)
+		return nil, fmt.Errorf("reserve a port: socket: %w", err)
 	}
 	port, err := bind(fd, addr)
 	if err != nil {
 		unix.Close(fd)
-		return nil, fmt.Errorf("cluster: reserve a port on %s: %w", ip, err)
+		return nil, fmt.Errorf("reserve a port on %s: %w", ip, err)
 	}
 	return &Port{netip.AddrPortFrom(ip, uint16(port)).String(), fd}, nil
 }
