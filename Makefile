@@ -132,8 +132,8 @@ stress: ## repeat the tests that use goroutines or processes beside a CPU hog, a
 pages: ## render every kind of page and every published plot in Chromium, and fail if anything is cut off or collides (CHROMIUM=path if it is not on PATH)
 	$(call gotest,-tags pages -run '^TestLayout' ./bench/report)
 
-compat: ## compare the API, commands, flags, JSON fields and metrics with the releases; needs the repository's history
-	$(call gotest,-tags compat ./internal/test/compat,-logs)
+compat: ## check the Go names, commands, flags, routes, JSON fields and metrics that the last release's manual shows
+	TEST_LONG=1 $(GO) test -count 1 ./internal/test/compat
 
 check: ## everything that a change must pass; .ci/run has the list
 	@.ci/run
@@ -152,7 +152,6 @@ lint: ## gofmt, go vet, staticcheck (pinned; fetched on first use)
 	@files=$$(gofmt -l .); if [ -n "$$files" ]; then echo "not gofmt'ed:"; echo "$$files"; exit 1; fi
 	$(GO) vet $(UNSHARED_CGO) ./...
 	$(GO) vet -tags invariants $(CORE)
-	$(GO) vet -tags compat ./internal/test/compat
 	$(GO) vet -tags nogroupcommit ./engine/internal/commit
 	$(GO) vet -tags pages ./bench/report
 	$(GO) vet -tags compose ./deploy
