@@ -130,7 +130,7 @@ stress: ## repeat the tests that use goroutines or processes beside a CPU hog, a
 	  $(or $(PACKAGES),$(SLOWEST) $$($(GO) list ./... | grep -vE '$(SEQUENTIAL)')),-stress $$PPID)
 
 pages: ## render every kind of page and every published plot in Chromium, and fail if anything is cut off or collides (CHROMIUM=path if it is not on PATH)
-	$(call gotest,-tags pages -run '^TestLayout' ./bench/report)
+	$(call gotest,-tags pages -run '^TestLayout' ./bench/internal/report)
 
 compat: ## check the Go names, commands, flags, routes, JSON fields and metrics that the last release's manual shows
 	TEST_LONG=1 $(GO) test -count 1 ./internal/test/compat
@@ -153,7 +153,7 @@ lint: ## gofmt, go vet, staticcheck (pinned; fetched on first use)
 	$(GO) vet $(UNSHARED_CGO) ./...
 	$(GO) vet -tags invariants $(CORE)
 	$(GO) vet -tags nogroupcommit ./engine/internal/commit
-	$(GO) vet -tags pages ./bench/report
+	$(GO) vet -tags pages ./bench/internal/report
 	$(GO) vet -tags compose ./deploy
 	$(GO) vet -tags vm ./internal/test/vm
 	$(STATICCHECK) ./...

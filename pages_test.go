@@ -53,9 +53,6 @@ func leftOut(path string) bool {
 
 var goBlock = regexp.MustCompile("(?s)```go\n(.*?)\n```")
 
-// detailPages are generated only for the records of earlier releases.
-var detailPages = []string{"runs.md", "peers.md", "window.md"}
-
 // Links and file names in pages and comments must resolve. This catches moved pages and renamed headings.
 func TestLinksLeadSomewhere(t *testing.T) {
 	pages := files(t, ".md")
@@ -105,8 +102,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 		for _, name := range named.FindAllString(text, -1) {
 			_, here := os.Stat(filepath.Join(filepath.Dir(path), name))
 			_, made := os.Stat(filepath.Join("results", name))
-			if _, top := os.Stat(name); top != nil && here != nil && made != nil && !leftOut(name) &&
-				!slices.Contains(detailPages, name) {
+			if _, top := os.Stat(name); top != nil && here != nil && made != nil && !leftOut(name) {
 				t.Errorf("%s names %s, which does not exist", path, name)
 			}
 		}

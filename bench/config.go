@@ -18,7 +18,6 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/proxy"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/bench/timeouts"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -198,11 +197,11 @@ func (c *Config) fillDefaults() {
 	if c.foreign() {
 		c.Load.API = load.APICall
 	}
-	c.Load.Drain = cmp.Or(c.Load.Drain, max(c.timeout(), timeouts.Default)+drainMargin)
+	c.Load.Drain = cmp.Or(c.Load.Drain, max(c.timeout(), runner.DefaultTimeout)+drainMargin)
 }
 
 // timeout returns how long a client waits for the outcome of an operation.
-func (c *Config) timeout() time.Duration { return timeouts.For(c.Recorded()) }
+func (c *Config) timeout() time.Duration { return runner.TimeoutFor(c.Recorded()) }
 
 // LinkInflight returns the Load.Inflight with which a closed loop keeps a link of Network full. A usual number of large
 // values would take minutes to cross it, and time out. LinkInflight returns 0 for an open loop, an unlimited

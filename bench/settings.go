@@ -17,16 +17,17 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/base/units"
-	"github.com/paxbench/paxbench/internal/bench/runsettings"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
 )
 
-func init() { runsettings.Of = func(c any) setting.Table { return c.(*Config).settings() } }
+// KnownSystems lists the values of Config.System that need no adapter program from the user.
+var KnownSystems = []string{"paxbench", "etcd", "nats", "zookeeper"}
 
-// settings declares the settings of a run. A row gives a setting its flag, its place in the record, the clusters that
+// Settings is plumbing for the command: it declares the settings of a run.
+// A row gives a setting its flag, its place in the record, the clusters that
 // accept it, and its treatment by replay, sweep and compare.
-func (c *Config) settings() setting.Table {
+func (c *Config) Settings() setting.Table {
 	engine := nodeconfig.Table(&c.Engine)
 	for i, s := range engine {
 		engine[i].OwnOnly = s.Name != "sm" && s.Name != "groups" // those two shape the load
@@ -181,9 +182,9 @@ func (c *Config) settings() setting.Table {
 				"nodes share cores, 1 saves CPU time but costs some peak throughput"},
 	}), setting.In(setting.Systems, setting.Table{
 		{Name: "system", Value: &c.System, Default: Own, Kind: "name",
-			Suggest: runsettings.KnownSystems, Record: "system", UserOnly: true,
+			Suggest: KnownSystems, Record: "system", UserOnly: true,
 			NoSlices: true,
-			Usage: "system to measure: " + strings.Join(runsettings.KnownSystems, ", ") +
+			Usage: "system to measure: " + strings.Join(KnownSystems, ", ") +
 				", or the path of an adapter program. With another system, the default load is 64 single calls in flight on 1,000 keys"},
 		{Name: "system-option", Value: &c.SystemOptions, Kind: "name=value",
 			Record: "extra.system_option",
@@ -294,5 +295,5 @@ func (c *Config) optionsText() string {
 // chosen returns the settings that are neither empty nor at their defaults.
 func (c *Config) chosen() setting.Table {
 	defaults := DefaultConfig()
-	return c.settings().Chosen(defaults.settings())
+	return c.Settings().Chosen(defaults.Settings())
 }

@@ -9,14 +9,14 @@ import (
 
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/internal/fault"
-	"github.com/paxbench/paxbench/bench/internal/slowsync"
+	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/internal/base/child"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 
-func needSeccomp(t *testing.T) *slowsync.Disk {
-	disk, err := slowsync.Open()
-	if errors.Is(err, slowsync.ErrRefused) {
+func needSeccomp(t *testing.T) *host.SlowDisk {
+	disk, err := host.OpenSlowDisk()
+	if errors.Is(err, host.ErrSlowDiskRefused) {
 		t.Skip(err)
 	} else if err != nil {
 		t.Fatal(err)

@@ -3,8 +3,6 @@
 package cluster
 
 import (
-	"io"
-
 	"github.com/paxbench/paxbench/bench/internal/fault"
 	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
@@ -23,6 +21,3 @@ type Fault = fault.Fault
 // ParseFault parses kind[:target][:name=value,...]@at[+duration]. 'paxbench help faults' lists the kinds, the targets
 // and the parameters.
 func ParseFault(spec string) (Fault, error) { return fault.ParseFault(spec) }
-
-// WriteFaultHelp describes every fault kind, target and parameter.
-func WriteFaultHelp(w io.Writer) error { return fault.WriteFaultHelp(w) }

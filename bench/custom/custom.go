@@ -26,8 +26,8 @@ import (
 	"github.com/paxbench/paxbench/engine/workload"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/faultdisk"
 	"github.com/paxbench/paxbench/internal/ops/admin"
-	"github.com/paxbench/paxbench/internal/ops/faultdisk"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
 )

@@ -6,7 +6,6 @@ import (
 	"math"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/internal/loadplan"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/history"
 	"github.com/paxbench/paxbench/engine/workload"
@@ -14,9 +13,9 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-type hiddenPlan = hidden.Field[loadplan.Plan]
+type hiddenPlan = hidden.Field[Plan]
 
-func (c *Config) plan() *loadplan.Plan { return hidden.Get(&c.hiddenPlan) }
+func (c *Config) plan() *Plan { return hidden.Get(&c.hiddenPlan) }
 
 // Config describes a load. A zero field selects its default.
 type Config struct {

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/paxbench/paxbench/bench/internal/peerstable"
+	"github.com/paxbench/paxbench/bench/internal/rounds"
 	"github.com/paxbench/paxbench/bench/peers/paxos"
-	"github.com/paxbench/paxbench/bench/peerstable"
-	"github.com/paxbench/paxbench/internal/bench/rounds"
 )
 
 // curveRecord is a curve record that is being filled in.

@@ -4,13 +4,12 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/paxbench/paxbench/bench/peers/baseline"
 	"github.com/paxbench/paxbench/bench/peers/dragonboat"
-	"github.com/paxbench/paxbench/bench/peers/echo"
 	"github.com/paxbench/paxbench/bench/peers/etcdraft"
 	"github.com/paxbench/paxbench/bench/peers/hashicorp"
 	"github.com/paxbench/paxbench/bench/peers/paxos"
 	"github.com/paxbench/paxbench/bench/peers/peer"
-	"github.com/paxbench/paxbench/bench/peers/pipe"
 )
 
 // engines returns all engines in the comparison, starting with paxbench.
@@ -18,7 +17,7 @@ func engines() []peer.Engine {
 	return []peer.Engine{
 		paxos.Engine(), paxos.ClientEngine(), etcdraft.Engine(), etcdRaft37(), hashicorp.Engine(),
 		dragonboat.Engine(1, dragonboat.Tan), dragonboat.Engine(1, dragonboat.Pebble),
-		dragonboat.Engine(16, dragonboat.Tan), dragonboat.Engine(16, dragonboat.Pebble), pipe.Engine(), echo.Engine(),
+		dragonboat.Engine(16, dragonboat.Tan), dragonboat.Engine(16, dragonboat.Pebble), baseline.Pipe(), baseline.Echo(),
 	}
 }
 

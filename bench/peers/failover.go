@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/paxbench/paxbench/bench/internal/peerstable"
 	"github.com/paxbench/paxbench/bench/peers/node"
 	"github.com/paxbench/paxbench/bench/peers/peer"
-	"github.com/paxbench/paxbench/bench/peerstable"
 	"github.com/paxbench/paxbench/internal/base/await"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/paxbench/paxbench/bench/internal/rounds"
 	"github.com/paxbench/paxbench/bench/peers/peer"
-	"github.com/paxbench/paxbench/internal/bench/rounds"
 )
 
 // loadOf returns the load that a cell describes.

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/env"
+	"github.com/paxbench/paxbench/bench/internal/peerstable"
 	"github.com/paxbench/paxbench/bench/peers/peer"
-	"github.com/paxbench/paxbench/bench/peerstable"
 	"github.com/paxbench/paxbench/internal/base/bounded"
 	"github.com/paxbench/paxbench/internal/base/outfile"
 )

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/env"
+	"github.com/paxbench/paxbench/bench/internal/peerstable"
+	"github.com/paxbench/paxbench/bench/internal/rounds"
 	"github.com/paxbench/paxbench/bench/peers/peer"
-	"github.com/paxbench/paxbench/bench/peerstable"
-	"github.com/paxbench/paxbench/internal/bench/rounds"
 )
 
 // errInvalid reports that at least one session or trial failed, for example because its replicas contradict its

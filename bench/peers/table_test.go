@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/bench/internal/peerstable"
 	"github.com/paxbench/paxbench/bench/peers/node"
 	"github.com/paxbench/paxbench/bench/peers/peer"
-	"github.com/paxbench/paxbench/bench/peerstable"
 )
 
 func testRecord() *record {

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/render"
 )
 
 // Breakdown divides the mean response time of a write into stages, in nanoseconds. The stages add up to Mean.
@@ -113,8 +113,8 @@ func (r *Result) fit(b Breakdown, mean int64) Breakdown {
 	return b
 }
 
-func (b *Breakdown) addTo(p *table.Page, kind string) {
-	t := table.Table{Left: map[int]bool{3: true}, Head: []string{"", "mean", "share", ""}}
+func (b *Breakdown) addTo(p *render.Page, kind string) {
+	t := render.Table{Left: map[int]bool{3: true}, Head: []string{"", "mean", "share", ""}}
 	for _, s := range b.Each() {
 		if b.Mean > 0 && (kind == "WRITE" || *s.Nanos > 0) {
 			t.Add(s.Name, Duration(*s.Nanos), wholePercent(float64(*s.Nanos)/float64(b.Mean)), s.Words)

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/bench/load"
-	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/render"
 )
 
 // Workload describes a user's workload.
@@ -45,8 +45,8 @@ func classesOf(l *load.Result) (all []Class) {
 	return all
 }
 
-func (r *Result) classes(p *table.Page) {
-	name, t := "BY OPERATION", table.Table{Head: latencyHead}
+func (r *Result) classes(p *render.Page) {
+	name, t := "BY OPERATION", render.Table{Head: latencyHead}
 	for _, c := range r.Classes {
 		t.Add(latencyRow(c.Label(), c.Ranked())...)
 		if c.Place != 0 {

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/paxbench/paxbench/internal/base/plaintext"
+	"github.com/paxbench/paxbench/internal/render"
 )
 
 // GoBench writes the run in the Go benchmark format (golang.org/design/14313-benchmark-format), which benchstat reads.
@@ -62,7 +62,7 @@ func (r *Result) GoBench(w io.Writer) error {
 	for _, kv := range unlisted {
 		b.WriteString(kv[0] + ":\n") // or the value would also apply to the following results
 	}
-	if _, err := io.WriteString(w, plaintext.Lines(b.String())); err != nil {
+	if _, err := io.WriteString(w, render.EscapeLines(b.String())); err != nil {
 		return fmt.Errorf("result: write report: %w", err)
 	}
 	return nil

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/paxbench/paxbench/bench/table"
 	"github.com/paxbench/paxbench/internal/base/bounded"
+	"github.com/paxbench/paxbench/internal/render"
 )
 
 // MarshalJSON implements json.Marshaler. If the run violated safety, it writes zeros for the performance numbers and
@@ -32,7 +32,7 @@ func (r *Result) MarshalJSON() ([]byte, error) {
 }
 
 // Encode writes the result as indented JSON, followed by a newline.
-func (r *Result) Encode(w io.Writer) error { return table.JSON(w, r) }
+func (r *Result) Encode(w io.Writer) error { return render.WriteJSON(w, r) }
 
 func orEmpty[T any](s []T) []T {
 	if s == nil {

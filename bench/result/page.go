@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/render"
 )
 
 // Facts describes the run's load, data, engine settings, duration and machine. Each entry is a pair of a name and its
@@ -23,17 +23,17 @@ func (r *Result) Facts() [][]string {
 }
 
 // Page returns the human-readable report of the run.
-func (r *Result) Page() *table.Page {
+func (r *Result) Page() *render.Page {
 	r = r.Shown()
-	p := &table.Page{Name: strings.TrimSpace("paxbench " + r.Name), Title: r.Title(), VerdictFirst: true, Width: pageWidth}
+	p := &render.Page{Name: strings.TrimSpace("paxbench " + r.Name), Title: r.Title(), VerdictFirst: true, Width: pageWidth}
 	for _, f := range r.Facts() {
-		p.Setup = append(p.Setup, table.Line{Name: f[0], Text: f[1]})
+		p.Setup = append(p.Setup, render.Line{Name: f[0], Text: f[1]})
 	}
 	if lost := r.lostHosts(); lost != nil {
-		p.Parts = append(p.Parts, table.Part{Name: "HOST LOST", Words: "this report is partial", Text: lost})
+		p.Parts = append(p.Parts, render.Part{Name: "HOST LOST", Words: "this report is partial", Text: lost})
 	}
 	if r.Validity.Verdict == Invalid && !r.Voided {
-		banner := table.Part{Name: "INVALID", Words: "do not use these numbers", Text: r.Validity.Reasons}
+		banner := render.Part{Name: "INVALID", Words: "do not use these numbers", Text: r.Validity.Reasons}
 		if r.Validity.Disturbed() {
 			banner.Words = "do not use these numbers where the disturbance affects them"
 			banner.Text = append(slices.Clone(banner.Text), r.Validity.Affected())
@@ -44,10 +44,10 @@ func (r *Result) Page() *table.Page {
 	r.AddSystem(p)
 	r.headline(p)
 	r.Say(p)
-	if i := slices.IndexFunc(p.Lines, func(l table.Line) bool { return l.Name == "VALIDITY" }); r.Bottleneck.Text != "" {
-		p.Lines = slices.Insert(p.Lines, i, table.Line{Name: "LIMIT", Text: r.Bottleneck.Text})
+	if i := slices.IndexFunc(p.Lines, func(l render.Line) bool { return l.Name == "VALIDITY" }); r.Bottleneck.Text != "" {
+		p.Lines = slices.Insert(p.Lines, i, render.Line{Name: "LIMIT", Text: r.Bottleneck.Text})
 		if r.Tail.Text != "" && r.Tail.Limit != LimitMachinePauses { // PAUSES says that
-			p.Lines = slices.Insert(p.Lines, i+1, table.Line{Name: "TAIL", Text: r.Tail.Text})
+			p.Lines = slices.Insert(p.Lines, i+1, render.Line{Name: "TAIL", Text: r.Tail.Text})
 		}
 	}
 	stated := r.pauseNote()
@@ -82,7 +82,7 @@ func (r *Result) Outcome() string {
 func (r *Result) Met() bool { return !slices.ContainsFunc(r.SLOs, func(s SLO) bool { return !s.Met }) }
 
 // Say adds the run's objective, safety and validity verdicts to a page.
-func (r *Result) Say(p *table.Page) {
+func (r *Result) Say(p *render.Page) {
 	for _, lost := range r.lostHosts() {
 		p.Say("HOST", "LOST: %s", lost)
 	}
@@ -108,10 +108,10 @@ func (r *Result) Say(p *table.Page) {
 }
 
 // Parts returns the sections of the report that hold the run's numbers. It omits sections for which there is no data.
-func (r *Result) Parts() []table.Part {
-	var p table.Page
+func (r *Result) Parts() []render.Part {
+	var p render.Page
 	if r = r.Shown(); r.Voided {
-		faults := table.Table{Head: r.faultColumns()[:3]}
+		faults := render.Table{Head: r.faultColumns()[:3]}
 		for i := range r.Faults {
 			faults.Add(r.faultRow(&r.Faults[i])[:3]...)
 		}
@@ -122,9 +122,9 @@ func (r *Result) Parts() []table.Part {
 		p.Add("FAULTS", how+" during the run", faults)
 		return p.Parts
 	}
-	p.Parts = append(p.Parts, table.Part{Name: "THROUGHPUT", Text: r.throughput()})
+	p.Parts = append(p.Parts, render.Part{Name: "THROUGHPUT", Text: r.throughput()})
 	if l := r.Link; l != nil {
-		p.Parts = append(p.Parts, table.Part{Name: "BUSIEST LINK", Words: fmt.Sprintf("from node %d to node %d", l.From, l.To),
+		p.Parts = append(p.Parts, render.Part{Name: "BUSIEST LINK", Words: fmt.Sprintf("from node %d to node %d", l.From, l.To),
 			Text: []string{l.String()}})
 	}
 	r.latencies(&p)
@@ -135,7 +135,7 @@ func (r *Result) Parts() []table.Part {
 	r.ReadBreakdown.addTo(&p, "READ")
 	r.activity(&p)
 	if names, values := r.Cost.cells(); names != nil {
-		p.Add("COST PER OPERATION", "all nodes together", table.Table{Head: names, Rows: [][]string{values}})
+		p.Add("COST PER OPERATION", "all nodes together", render.Table{Head: names, Rows: [][]string{values}})
 	}
 	r.nodes(&p)
 	if !r.Config.elsewhere() {
@@ -175,12 +175,12 @@ func (t *Throughput) Outcomes() string {
 		Count(float64(t.Failed)), Count(float64(t.Unknown)))
 }
 
-func (r *Result) latencies(p *table.Page) {
+func (r *Result) latencies(p *render.Page) {
 	note := "closed loop: an operation is due when it is sent, so there is no lag"
 	if r.Config.Rate > 0 {
 		note = "response = service + lag, measured from when an operation was due"
 	}
-	t := table.Table{Head: latencyHead}
+	t := render.Table{Head: latencyHead}
 	for _, name := range Series {
 		if l := r.Ranked(name); l.Count > 0 {
 			t.Add(latencyRow(name, l)...)
@@ -195,9 +195,9 @@ func (r *Result) latencies(p *table.Page) {
 
 // faults adds the tables that show the effects of each fault. Lost writes cannot be attributed to one fault, because
 // the audit runs only at the end. The "lost" column is therefore 0 if the audit passed and "-" otherwise.
-func (r *Result) faults(p *table.Page) {
-	did := table.Table{Head: r.faultColumns()}
-	cost := table.Table{Head: []string{"", "95% of rate after repair", "failed", "unknown", "lost", "extra latency",
+func (r *Result) faults(p *render.Page) {
+	did := render.Table{Head: r.faultColumns()}
+	cost := render.Table{Head: []string{"", "95% of rate after repair", "failed", "unknown", "lost", "extra latency",
 		"failed during it"}}
 	lost := map[bool]string{true: "0", false: "-"}[r.Safety.Verdict == OK]
 	for i := range r.Faults {
@@ -223,8 +223,8 @@ func (r *Result) faults(p *table.Page) {
 	}
 }
 
-func (r *Result) nodes(p *table.Page) {
-	t := table.Table{Head: []string{"", "cpu", "commands", "fsyncs", "log written", "heap max", "GC cycles", "disk max",
+func (r *Result) nodes(p *render.Page) {
+	t := render.Table{Head: []string{"", "cpu", "commands", "fsyncs", "log written", "heap max", "GC cycles", "disk max",
 		"elections won"}}
 	span := r.nodeSpan()
 	for _, n := range r.Nodes {
@@ -250,8 +250,8 @@ func (r *Result) nodes(p *table.Page) {
 	p.Add("NODES", "while the load was measured", t)
 }
 
-func (r *Result) limits(p *table.Page) {
-	t := table.Table{Head: []string{"", ""}, Left: map[int]bool{1: true}}
+func (r *Result) limits(p *render.Page) {
+	t := render.Table{Head: []string{"", ""}, Left: map[int]bool{1: true}}
 	l := &r.Limits
 	if l.FsyncP50 > 0 {
 		t.Add("fsync of this disk", "p50 "+Duration(l.FsyncP50)+", p99 "+Duration(l.FsyncP99))

@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"github.com/paxbench/paxbench/bench/load"
-	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/render"
 )
 
 // Phases describes one kind of operation around a fault. Before begins at the previous repair, and After ends at the
@@ -89,10 +89,10 @@ func (f *Fault) countDuring() {
 }
 
 // phases adds a table for each fault.
-func (r *Result) phases(p *table.Page) {
+func (r *Result) phases(p *render.Page) {
 	for i := range r.Faults {
 		f := &r.Faults[i]
-		t := table.Table{Head: append(latencyHead[:len(latencyHead):len(latencyHead)], "per second", "unanswered")}
+		t := render.Table{Head: append(latencyHead[:len(latencyHead):len(latencyHead)], "per second", "unanswered")}
 		f.EachPhase(func(name string, v *Phase) {
 			all := v.Ranked()
 			row := latencyRow(name, all)

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/bench/load"
-	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/render"
 )
 
 // This file derives the figures for each kind of operation and each group.
@@ -144,7 +144,7 @@ func (f *Fault) include(t *timeline, all, repaired, until int64) {
 const streamsShown = 12
 
 // groups adds a table of the groups' operations, if there are several groups.
-func (r *Result) groups(p *table.Page) {
+func (r *Result) groups(p *render.Page) {
 	if r.Config.Groups <= 1 {
 		return
 	}
@@ -157,7 +157,7 @@ func (r *Result) groups(p *table.Page) {
 		all = all[:streamsShown]
 		words += fmt.Sprintf(" of the slowest %d; the record has all %d", streamsShown, len(r.Streams))
 	}
-	t := table.Table{Head: []string{"", "count", "mean", "max", "longest gap"}}
+	t := render.Table{Head: []string{"", "count", "mean", "max", "longest gap"}}
 	for _, s := range all {
 		t.Add(fmt.Sprintf("group %d %s", s.Group, s.Kind)+atPlace(s.Place), Count(float64(s.Ops)), Duration(s.Mean),
 			Duration(s.Max), Duration(s.LongestGap))

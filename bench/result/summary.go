@@ -5,14 +5,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/render"
 )
 
 // pageWidth is the number of columns of a run's text report.
 const pageWidth = 120
 
 // headline adds the lines with which a report begins.
-func (r *Result) headline(p *table.Page) {
+func (r *Result) headline(p *render.Page) {
 	if r.Voided {
 		return
 	}
@@ -46,7 +46,7 @@ func (r *Result) headline(p *table.Page) {
 
 // histogram draws the response times. Its rows grow by a constant factor, so that the tail does not squeeze the rest into
 // one row.
-func (r *Result) histogram(p *table.Page) {
+func (r *Result) histogram(p *render.Page) {
 	const rows, width = 10, 40
 	h, err := r.Distribution("response")
 	if h == nil || err != nil || h.TotalCount() <= 0 {
@@ -60,7 +60,7 @@ func (r *Result) histogram(p *table.Page) {
 			counts[min(max(int(math.Log(float64(max(bar.From, 1))/lowest)/step), 0), rows-1)] += bar.Count
 		}
 	}
-	t := table.Table{Head: []string{"up to", "count", "cumulative", ""}, Left: map[int]bool{3: true}, Drawn: map[int]bool{3: true}}
+	t := render.Table{Head: []string{"up to", "count", "cumulative", ""}, Left: map[int]bool{3: true}, Drawn: map[int]bool{3: true}}
 	unanswered := r.Unanswered("response")
 	tallest := max(slices.Max(counts[:]), unanswered)
 	var below int64
@@ -84,8 +84,8 @@ func (r *Result) histogram(p *table.Page) {
 }
 
 // activity adds a table of how busy each node's serial resources were.
-func (r *Result) activity(p *table.Page) {
-	t := table.Table{Head: []string{"", "group", "event loop", "log", "state machine", "mostly with", "batches waited for"},
+func (r *Result) activity(p *render.Page) {
+	t := render.Table{Head: []string{"", "group", "event loop", "log", "state machine", "mostly with", "batches waited for"},
 		Left: map[int]bool{5: true, 6: true}}
 	for _, n := range r.Nodes {
 		if a := n.Activity; a.Elapsed > 0 {

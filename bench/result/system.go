@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/render"
 )
 
 // This file describes the system under test and the hosts that it ran on.
@@ -18,23 +18,23 @@ func (c *Config) foreign() bool { return c.System != "" }
 func (c *Config) elsewhere() bool { return c.Extra["hosts"] != "" }
 
 // Part returns the section of a report that gives the system's version, promises and settings.
-func (s *System) Part() table.Part {
+func (s *System) Part() render.Part {
 	writes := map[bool]string{true: "promises", false: "does NOT promise"}[s.Durable] +
 		" that acknowledged writes survive a power loss; "
 	if s.DurabilityUnknown {
 		writes = ""
 	}
 	reads := map[bool]string{true: "promises", false: "does NOT promise"}[s.Linearizable]
-	return table.Part{Name: "SYSTEM", Words: strings.TrimSpace(s.Name + " " + s.Version), Text: append([]string{
+	return render.Part{Name: "SYSTEM", Words: strings.TrimSpace(s.Name + " " + s.Version), Text: append([]string{
 		writes + reads + " linearizable reads"}, s.Settings...)}
 }
 
 // AddSystem adds the sections that describe the run's system and hosts to a page.
-func (r *Result) AddSystem(p *table.Page) {
+func (r *Result) AddSystem(p *render.Page) {
 	if r.System != nil {
 		p.Parts = append(p.Parts, r.System.Part())
 	}
-	t := table.Table{Head: []string{"", "runs", "fsync p50", "fsync p99", "round trip", "CPU of the run", "CPU in all",
+	t := render.Table{Head: []string{"", "runs", "fsync p50", "fsync p99", "round trip", "CPU of the run", "CPU in all",
 		"machine"}}
 	cores := func(v float64) string { return significant(v) + " cores" }
 	for _, h := range r.Hosts {
@@ -79,7 +79,7 @@ func (r *Result) lostHosts() (lines []string) {
 }
 
 // withoutUnmeasured removes the columns of t that hold no figure other than 0, except for the first keep columns.
-func withoutUnmeasured(t table.Table, keep int) table.Table {
+func withoutUnmeasured(t render.Table, keep int) render.Table {
 	for col := len(t.Head) - 1; col >= keep; col-- {
 		if slices.ContainsFunc(t.Rows, func(row []string) bool { return strings.ContainsAny(row[col], "123456789") }) {
 			continue

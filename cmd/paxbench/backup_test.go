@@ -16,7 +16,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/ops/faultdisk"
+	"github.com/paxbench/paxbench/internal/faultdisk"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )

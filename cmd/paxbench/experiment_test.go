@@ -115,8 +115,8 @@ func TestScenarios(t *testing.T) {
 			t.Errorf("sweep: exit %d, %d files\n%s%s", code, len(files), out, errs)
 		}
 		for _, f := range files {
-			r, err := readAny(f)
-			if round == 0 && err == nil && r.run.Validity.Reason(result.ByMachine) == "" {
+			r, err := readRun(f)
+			if round == 0 && err == nil && r.Validity.Reason(result.ByMachine) == "" {
 				kept++
 			}
 		}

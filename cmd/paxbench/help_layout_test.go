@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/cli"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )

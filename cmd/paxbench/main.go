@@ -7,11 +7,11 @@ import (
 	"os"
 	"slices"
 
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/bench/commands"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/kv"
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/measure"
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/operate"
 	"github.com/paxbench/paxbench/cmd/paxbench/internal/simulate"
+	"github.com/paxbench/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/ops"
 	"github.com/spf13/cobra"
 )
 
@@ -24,9 +24,9 @@ func execute(a *cli.App, args []string) int { return a.Execute(newRoot(a), args)
 
 func newRoot(a *cli.App) *cobra.Command {
 	root := a.NewRoot(
-		cli.Group{Title: "Measure:", Commands: measure.Commands(a)},
-		cli.Group{Title: "Operate a cluster:", Commands: slices.Insert(operate.Commands(a), 1, kv.Command(a))},
-		cli.Group{Commands: []*cobra.Command{simulate.Command(a), measure.FaultHelp()}})
+		cli.Group{Title: "Measure:", Commands: commands.All(a)},
+		cli.Group{Title: "Operate a cluster:", Commands: slices.Insert(ops.Commands(a), 1, kv.Command(a))},
+		cli.Group{Commands: []*cobra.Command{simulate.Command(a), commands.FaultHelp()}})
 	cli.Common(root, "run load compare sweep report serve status members")
 	return root
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"encoding/json"
 	"errors"
 	"io"
 	"os"
@@ -10,10 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/bench/experiment"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/base/child"
+	"github.com/paxbench/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/ops/diagnose"
 	"github.com/paxbench/paxbench/internal/ops/members"
 	"github.com/paxbench/paxbench/internal/test/testbin"
@@ -101,23 +101,17 @@ var (
 	stateCodes        = map[string]int{"ok": exitOK, "attention": exitAttention, "no_writes": exitNoWrites}
 )
 
-// A record is the content of a result file. experiment is nil for the record of a plain run.
-type record struct {
-	run        *result.Result
-	experiment experiment.Record
-}
-
-func readAny(file string) (r record, err error) {
+// readRun returns the run in a result file, which may be the record of an experiment with a single run.
+func readRun(file string) (*result.Result, error) {
 	text, err := os.ReadFile(file)
-	if err != nil {
-		return r, err
+	var experiment struct{ Run json.RawMessage }
+	if err := errors.Join(err, json.Unmarshal(text, &experiment)); err != nil {
+		return nil, err
 	}
-	if r.experiment, err = experiment.Decode(text); r.experiment != nil {
-		r.run = experiment.RunOf(r.experiment)
-	} else if err == nil {
-		r.run, err = result.Decode(bytes.NewReader(text))
+	if experiment.Run != nil {
+		text = experiment.Run
 	}
-	return r, err
+	return result.Decode(bytes.NewReader(text))
 }
 
 func writeTo(file string, encode func(io.Writer) error) error {

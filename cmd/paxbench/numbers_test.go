@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/cli"
 )
 
 // TestNumbersAreWhatIsTyped checks that a number from a flag, the environment or a file is either read as a person

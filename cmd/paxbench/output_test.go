@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine/history"
+	"github.com/paxbench/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"golang.org/x/sys/unix"
 )

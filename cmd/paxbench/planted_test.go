@@ -49,11 +49,11 @@ func TestLossyEngine(t *testing.T) {
 	if n := number.FindString(body); n != "" {
 		t.Errorf("the report shows %q:\n%s", n, out.String())
 	}
-	kept, err := readAny(record)
+	kept, err := readRun(record)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := kept.run
+	r := kept
 	s := r.Safety
 	if s.Verdict != result.Violated || s.Lost == 0 || s.Linearizable != result.Violated {
 		t.Errorf("%+v", s)

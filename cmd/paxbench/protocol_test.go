@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 )
 

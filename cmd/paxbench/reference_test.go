@@ -11,11 +11,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/pflag"
 )

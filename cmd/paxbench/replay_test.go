@@ -27,19 +27,19 @@ func TestReplay(t *testing.T) {
 	if code != exitOK && code != exitInvalid { // a busy machine can invalidate a run
 		t.Fatalf("exit %d\n%s%s", code, out, errs)
 	}
-	a, err := readAny(record)
+	a, err := readRun(record)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := readAny(second)
+	b, err := readRun(second)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !reflect.DeepEqual(a.run.Config, b.run.Config) || a.run.Seed != b.run.Seed || b.run.Name != "replay" {
-		t.Errorf("recorded %+v seed %d\nagain    %+v seed %d", a.run.Config, a.run.Seed, b.run.Config, b.run.Seed)
+	if !reflect.DeepEqual(a.Config, b.Config) || a.Seed != b.Seed || b.Name != "replay" {
+		t.Errorf("recorded %+v seed %d\nagain    %+v seed %d", a.Config, a.Seed, b.Config, b.Seed)
 	}
-	if len(a.run.Faults) != 1 || len(b.run.Faults) != 1 {
-		t.Errorf("faults %+v and %+v", a.run.Faults, b.run.Faults)
+	if len(a.Faults) != 1 || len(b.Faults) != 1 {
+		t.Errorf("faults %+v and %+v", a.Faults, b.Faults)
 	}
 	for _, want := range []string{"recorded", "operations/s", "log bytes", "linearizable", "unavailable",
 		"reproduced: the settings", "not reproduced: "} {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/cli"
 )
 
 // recordFile writes a small valid record and returns its path.

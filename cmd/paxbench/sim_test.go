@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/cli"
 )
 
 // TestSimCommand checks that sim reports what it simulated, and rejects invalid arguments before it starts.

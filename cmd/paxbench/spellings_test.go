@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/adminapi/backupfile"
+	"github.com/paxbench/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/spf13/pflag"
 )

@@ -9,23 +9,22 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/compare"
-	"github.com/paxbench/paxbench/bench/table"
+	"github.com/paxbench/paxbench/internal/render"
 )
 
 // writeHistory records 12 commits, of which the last 6 have half the throughput. The file names sort newest first.
 func writeHistory(t *testing.T) (dir string) {
 	dir = t.TempDir()
-	base, err := readAny(recordFile(t, filepath.Join(t.TempDir(), "run.json"), true))
+	base, err := readRun(recordFile(t, filepath.Join(t.TempDir(), "run.json"), true))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i := range 12 {
-		r := *base.run
+		r := *base
 		r.Env.Commit, r.Env.Modified, r.Started = fmt.Sprint("c", i), false, time.Unix(int64(1e9+i), 0)
 		r.Throughput.OpsPerSec = float64(2000 - i/6*1000)
 		if err := writeTo(filepath.Join(dir, fmt.Sprint(99-i, ".json")),
-			func(w io.Writer) error { return table.JSON(w, &r) }); err != nil {
+			func(w io.Writer) error { return render.WriteJSON(w, &r) }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -83,7 +82,7 @@ func TestCompareFormats(t *testing.T) {
 		}
 	}
 	if code, out, errs := call(nil, "report", record, "--format", "junit"); code != exitOK ||
-		!strings.Contains(out, `<testsuite name="`+compare.Kind) || !strings.Contains(out, "<failure") {
+		!strings.Contains(out, `<testsuite name="compare`) || !strings.Contains(out, "<failure") {
 		t.Errorf("report: exit %d\n%s%s", code, out, errs)
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/cli"
 )
 
 // TestVersion checks that "paxbench version" and "paxbench --version" print the same line, and checks the line's

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/history"
-	"github.com/paxbench/paxbench/engine/history/judge"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/linearizability"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -17,7 +17,7 @@ import (
 
 // recorder records the history of one group.
 type recorder struct {
-	h *judge.History
+	h *linearizability.History
 
 	// tamper, if not nil, modifies each call before it is recorded. Only tests set it.
 	tamper func(*history.Call)
@@ -28,7 +28,7 @@ type recorder struct {
 const porcupineEvery = 8
 
 func newRecorder() recorder {
-	h := judge.New(true)
+	h := linearizability.New(true)
 	h.Key = func(key uint64) string { return "key-" + strconv.FormatUint(key, 10) }
 	return recorder{h: h}
 }
@@ -146,7 +146,7 @@ func (w *world) linearizable() {
 		}
 	}
 	for _, o := range w.oracles {
-		reports := []*judge.Report{o.recorder.h.BySlot()}
+		reports := []*linearizability.Report{o.recorder.h.BySlot()}
 		w.counts["operations judged by slot"] += reports[0].Ops
 		if w.o.Seed%porcupineEvery == 0 {
 			r := o.recorder.h.ByKey(10 * time.Second)

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/ops/faultdisk"
+	"github.com/paxbench/paxbench/internal/faultdisk"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/proxy"
-	"github.com/paxbench/paxbench/internal/ops/faultdisk"
+	"github.com/paxbench/paxbench/internal/faultdisk"
 	"github.com/paxbench/paxbench/wire"
 )
 

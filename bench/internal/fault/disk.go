@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/internal/host"
-	"github.com/paxbench/paxbench/internal/ops/faultdisk"
+	"github.com/paxbench/paxbench/internal/faultdisk"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/proxy"
-	"github.com/paxbench/paxbench/internal/ops/faultdisk"
+	"github.com/paxbench/paxbench/internal/faultdisk"
 )
 
 // FaultKind names a kind of fault.

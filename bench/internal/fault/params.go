@@ -11,7 +11,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/proxy"
 	"github.com/paxbench/paxbench/internal/base/units"
-	"github.com/paxbench/paxbench/internal/ops/faultdisk"
+	"github.com/paxbench/paxbench/internal/faultdisk"
 )
 
 // Params are a fault's parameters. Each kind accepts a subset of them. A zero field means that the parameter was not

@@ -15,7 +15,6 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/system"
-	"github.com/paxbench/paxbench/internal/bench/timeouts"
 )
 
 // generator is the runner.Generator of an adapter process. It is the only one that uses its share of the keys, so it
@@ -191,9 +190,9 @@ func (g *generator) fill(ctx context.Context) error {
 
 // timeout returns how long a client waits for the outcome of an operation. Only an older paxbench leaves s.Timeout at 0.
 func (s *generatorSpec) timeout(l load.Config) time.Duration {
-	usual := timeouts.Default
+	usual := runner.DefaultTimeout
 	if s.Faults {
-		usual = timeouts.UnderFaults(l.Rate, l.Clients*l.Inflight)
+		usual = runner.TimeoutUnderFaults(l.Rate, l.Clients*l.Inflight)
 	}
 	return cmp.Or(s.Timeout, l.Patience, usual)
 }

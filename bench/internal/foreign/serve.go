@@ -122,7 +122,7 @@ func (c *Control) Remove(q Question, out *bool) error {
 	})
 }
 
-// timeoutOption applies to every system. See timeouts.For.
+// timeoutOption applies to every system. See runner.TimeoutFor.
 var timeoutOption = system.Option{
 	Name: "timeout", Default: "auto", Help: "how long a client waits for the outcome of an operation",
 	Check: func(value string) error {

@@ -14,7 +14,6 @@ import (
 	"sync/atomic"
 
 	"github.com/paxbench/paxbench/bench/env"
-	"github.com/paxbench/paxbench/bench/internal/slowsync"
 	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/base/child"
 	"github.com/paxbench/paxbench/internal/base/ports"
@@ -30,7 +29,7 @@ type Local struct {
 	limits map[int]*cpuLimit      // by node
 	meters map[int]*throttleMeter // by node
 
-	disk atomic.Pointer[slowsync.Disk] // nil unless the nodes' syncs are intercepted
+	disk atomic.Pointer[SlowDisk] // nil unless the nodes' syncs are intercepted
 }
 
 // NewLocal returns this machine as a host whose files go to dir. Close releases its ports.

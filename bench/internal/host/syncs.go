@@ -4,11 +4,9 @@ import (
 	"context"
 	"slices"
 	"time"
-
-	"github.com/paxbench/paxbench/bench/internal/slowsync"
 )
 
-// This file delays the syncs of the nodes. Each host with nodes has its own slowsync.Disk.
+// This file delays the syncs of the nodes. Each host with nodes has its own SlowDisk.
 
 // onNodeHosts runs an operation on each host with nodes.
 func onNodeHosts[Q, A any](ctx context.Context, s *Site, op operation[Q, A], q Q) ([]A, error) {
@@ -28,7 +26,7 @@ var opInterceptSyncs = define("intercept-syncs", func(a *agent, on bool, _ *stre
 	if !on {
 		return none{}, nil
 	}
-	disk, err := slowsync.Open()
+	disk, err := OpenSlowDisk()
 	a.local.disk.Store(disk)
 	return none{}, err
 })
@@ -48,16 +46,16 @@ func (s *Site) InterceptSyncs(ctx context.Context) error {
 	return err
 }
 
-var opDelaySyncs = define("delay-syncs", func(a *agent, delay time.Duration, _ *stream) (slowsync.Counts, error) {
+var opDelaySyncs = define("delay-syncs", func(a *agent, delay time.Duration, _ *stream) (SyncCounts, error) {
 	disk := a.local.disk.Load()
 	if disk == nil {
-		return slowsync.Counts{}, errFinished
+		return SyncCounts{}, errFinished
 	}
 	return disk.SetDelay(delay)
 })
 
 // DelaySyncs sets the time that is added to each sync of a node, and returns the counts of all nodes so far.
-func (s *Site) DelaySyncs(ctx context.Context, delay time.Duration) (sum slowsync.Counts, err error) {
+func (s *Site) DelaySyncs(ctx context.Context, delay time.Duration) (sum SyncCounts, err error) {
 	all, err := onNodeHosts(ctx, s, opDelaySyncs, delay)
 	for _, c := range all {
 		sum.Calls += c.Calls
@@ -68,7 +66,7 @@ func (s *Site) DelaySyncs(ctx context.Context, delay time.Duration) (sum slowsyn
 
 var opSyncFiles = define("sync-files", func(a *agent, _ none, _ *stream) (paths []string, _ error) {
 	for _, p := range a.local.Nodes() {
-		paths = append(paths, slowsync.SyncFiles(p.PID())...)
+		paths = append(paths, SyncFiles(p.PID())...)
 	}
 	return paths, nil
 })

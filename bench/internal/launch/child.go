@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/internal/base/child"
 	"github.com/paxbench/paxbench/internal/base/machine"
-	"github.com/paxbench/paxbench/internal/ops/faultdisk"
+	"github.com/paxbench/paxbench/internal/faultdisk"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/internal/ops/faultdisk"
+	"github.com/paxbench/paxbench/internal/faultdisk"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"golang.org/x/sys/unix"
 )

@@ -10,8 +10,8 @@ import (
 
 	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/faultdisk"
 	"github.com/paxbench/paxbench/internal/ops/admin"
-	"github.com/paxbench/paxbench/internal/ops/faultdisk"
 )
 
 // answerLimit is how long a node may take to reply to a disk control request. It is generous because a machine can

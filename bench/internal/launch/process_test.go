@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/internal/faultdisk"
 	"github.com/paxbench/paxbench/internal/ops/admin"
-	"github.com/paxbench/paxbench/internal/ops/faultdisk"
 	"golang.org/x/sys/unix"
 )
 

@@ -6,15 +6,15 @@ import (
 	"sort"
 
 	"github.com/paxbench/paxbench/bench/load"
-	"github.com/paxbench/paxbench/engine/history/judge"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/linearizability"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // acknowledged lists the submissions that were acknowledged to clients, with their log positions. A nil *acknowledged
 // is an empty list.
 type acknowledged struct {
-	blocks []judge.Block // sorted by log position
+	blocks []linearizability.Block // sorted by log position
 	values load.Values
 	sm     load.SM
 	groups int
@@ -31,10 +31,10 @@ func (r *Subject) acknowledged() *acknowledged {
 }
 
 // placeOf returns the group and slot of a submission.
-func placeOf(b *judge.Block) logPlace { return logPlace{max(b.Group, 1), wire.Slot(b.Slot)} }
+func placeOf(b *linearizability.Block) logPlace { return logPlace{max(b.Group, 1), wire.Slot(b.Slot)} }
 
 // in returns the acknowledged submissions in a slot.
-func (p *acknowledged) in(at logPlace) []judge.Block {
+func (p *acknowledged) in(at logPlace) []linearizability.Block {
 	if p == nil {
 		return nil
 	}
@@ -84,7 +84,7 @@ func (p *acknowledged) missing(at logPlace, value []byte) string {
 
 // compare checks a submission against the block at its log position and describes any mismatch. The submission is
 // either the whole block or, if the client library batched single commands, a part of it.
-func (p *acknowledged) compare(b *judge.Block, in wire.Block) string {
+func (p *acknowledged) compare(b *linearizability.Block, in wire.Block) string {
 	first, count := uint64(in.First()), uint64(in.Count())
 	if uint64(in.Session()) != b.Session || b.First < first || b.First+uint64(b.Count) > first+count {
 		return fmt.Sprintf("that position holds the block of session %#x with commands %d to %d", uint64(in.Session()),
@@ -119,7 +119,7 @@ func (p *acknowledged) compare(b *judge.Block, in wire.Block) string {
 	return ""
 }
 
-func blockName(b *judge.Block) string {
+func blockName(b *linearizability.Block) string {
 	place := ""
 	if b.Group != 0 {
 		place = fmt.Sprintf(" of group %d", b.Group)

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/internal/loadplan"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine/kv"
@@ -129,7 +128,7 @@ func (b *baseline) addVersions(query querier, c *Config) error {
 }
 
 // setFirstVersions records in plan which versions the keys get when they are created, unless that is always 1.
-func (b *baseline) setFirstVersions(plan *loadplan.Plan, c *Config) {
+func (b *baseline) setFirstVersions(plan *load.Plan, c *Config) {
 	if b.purged == nil || slices.Max(b.purged) == 0 && len(b.deleted) == 0 {
 		return
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine/history"
-	"github.com/paxbench/paxbench/engine/history/judge"
 	"github.com/paxbench/paxbench/internal/base/outfile"
+	"github.com/paxbench/paxbench/internal/linearizability"
 )
 
 // JudgeLimit is the time limit for the Porcupine linearizability check after a run.
@@ -133,9 +133,9 @@ func (rec *recording) spare() bool { return rec.wanted == "" || rec.copied }
 type Judged struct {
 	Head    history.Head
 	Tail    history.Tail
-	History *judge.History
-	Slots   *judge.Report
-	Keys    *judge.Report
+	History *linearizability.History
+	Slots   *linearizability.Report
+	Keys    *linearizability.Report
 	Skipped int // calls skipped because of the memory limit
 	Took    time.Duration
 }
@@ -152,7 +152,7 @@ func JudgeHistory(src io.Reader, limit time.Duration) (*Judged, error) {
 		return nil, errors.New("this history of another system has no slots or versions to check; " +
 			"paxbench-robustness can check it (see docs/benchmark/systems.md)")
 	}
-	j := &Judged{Head: reader.Head, History: judge.New(reader.Head.Fresh)}
+	j := &Judged{Head: reader.Head, History: linearizability.New(reader.Head.Fresh)}
 	j.History.Key = func(key uint64) string { return "key " + string(load.AppendKey(nil, uint32(key))) }
 	j.Tail, err = reader.All(func(c *history.Call) error {
 		if !j.History.Add(c) {

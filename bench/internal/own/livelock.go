@@ -119,7 +119,7 @@ func (w *duelWatch) restart(nodes int, applied uint64) {
 // Livelocked implements runner.Livelocked.
 func (r *Subject) Livelocked() bool { return r.duels.livelock != nil }
 
-// pinForDuel keeps a client at its first node if l is a duel; see loadplan.Plan.Duel.
+// pinForDuel keeps a client at its first node if l is a duel; see load.Plan.Duel.
 func pinForDuel(l *load.Config, c *client.Config) {
 	if hidden.In(l).Duel {
 		c.Addrs = c.Addrs[:1]

@@ -11,8 +11,8 @@ import (
 
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/history/judge"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/linearizability"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -169,14 +169,14 @@ func TestAuditFindsEveryBlock(t *testing.T) {
 			t.Fatalf("%d blocks: %+v, %v", n, audit, err)
 		}
 		good := p.blocks
-		for what, change := range map[string]func(b *judge.Block){
-			"another index":    func(b *judge.Block) { b.Index += 1000 },
-			"another session":  func(b *judge.Block) { b.Session++ },
-			"another sequence": func(b *judge.Block) { b.First += 1 << 20 },
-			"another value":    func(b *judge.Block) { b.Stamp += 1 << 20; b.Reads = 0 },
-			"no such slot":     func(b *judge.Block) { b.Slot = 1 << 30 },
+		for what, change := range map[string]func(b *linearizability.Block){
+			"another index":    func(b *linearizability.Block) { b.Index += 1000 },
+			"another session":  func(b *linearizability.Block) { b.Session++ },
+			"another sequence": func(b *linearizability.Block) { b.First += 1 << 20 },
+			"another value":    func(b *linearizability.Block) { b.Stamp += 1 << 20; b.Reads = 0 },
+			"no such slot":     func(b *linearizability.Block) { b.Slot = 1 << 30 },
 		} {
-			p.blocks = append([]judge.Block(nil), good...)
+			p.blocks = append([]linearizability.Block(nil), good...)
 			at := n - 1
 			for p.blocks[at].Reads == p.blocks[at].Count { // reads have no value
 				at--

@@ -43,7 +43,7 @@ type guard struct {
 	rooms   []room // by group, before the load; nil if the load needs no guard
 	tripped error  // why it ended the load, or nil
 
-	insertsMax uint64 // see loadplan.Plan.InsertsMax
+	insertsMax uint64 // see load.Plan.InsertsMax
 }
 
 // checkInserts trips the guard if a client ran out of new keys, so that its inserts became updates.

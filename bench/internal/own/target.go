@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/internal/base/openfiles"
-	"github.com/paxbench/paxbench/internal/bench/timeouts"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -34,7 +34,7 @@ func dial(ctx context.Context, nodes admin.Nodes, routes map[int][]string, c loa
 		Cluster: nodes.Cluster, Addrs: nodes.Addrs, TLS: nodes.TLS, QueueBlocks: queueBlocks,
 		// The load builds its own blocks, and the library must not split them.
 		BlockBytes: wire.BlockBytesMax, BlockCommands: wire.BlockCommandsMax,
-		Timeout: cmp.Or(c.Patience, timeouts.Default),
+		Timeout: cmp.Or(c.Patience, runner.DefaultTimeout),
 	}
 	if c.API == load.APICall {
 		config.BlockCommands, config.Pipeline = c.BlockCommands, c.Blocks
@@ -69,7 +69,7 @@ func dial(ctx context.Context, nodes admin.Nodes, routes map[int][]string, c loa
 				own := own
 				own.Group = wire.GroupID(g + 1)
 				cl, err := dialClient(ctx, own)
-				if errors.Is(err, client.ErrTimeout) && own.Timeout < timeouts.Default {
+				if errors.Is(err, client.ErrTimeout) && own.Timeout < runner.DefaultTimeout {
 					err = fmt.Errorf("%w within %s; if a write takes that long, raise --timeout", err, own.Timeout)
 				}
 				if err != nil {

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/env"
-	"github.com/paxbench/paxbench/bench/internal/loadplan"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/base/hidden"
@@ -27,7 +26,7 @@ type order struct {
 	Do   string
 	Spec json.RawMessage `json:",omitempty"` // for doOpen
 	Load *load.Config    `json:",omitempty"` // for doOpen and doRun
-	Plan loadplan.Plan   `json:",omitzero"`  // the hidden part of Load, which JSON omits
+	Plan load.Plan       `json:",omitzero"`  // the hidden part of Load, which JSON omits
 	// In is the delay until the load starts. It applies if Load.Begin is zero, because the parent has another clock.
 	In      time.Duration `json:",omitempty"`
 	Request []byte        `json:",omitempty"` // for doAsk

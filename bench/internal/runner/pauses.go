@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/internal/witness"
 	"github.com/paxbench/paxbench/bench/load"
 )
 
@@ -15,7 +14,7 @@ func (r *Session) runWitnessed(ctx context.Context, l load.Config) (*load.Result
 		r.window.noWitness = errors.New("the load ran on other hosts")
 		return r.clients.Run(ctx, l)
 	}
-	stop, err := witness.Start(witnessTick(l), r.config.nodesHere())
+	stop, err := watchPauses(witnessTick(l), r.config.nodesHere())
 	if err != nil {
 		r.window.noWitness = err
 		return r.clients.Run(ctx, l)
@@ -24,7 +23,7 @@ func (r *Session) runWitnessed(ctx context.Context, l load.Config) (*load.Result
 	pauses, failed := stop()
 	r.window.noWitness = failed
 	if loaded != nil && failed == nil {
-		loaded.Pauses = witness.Within(pauses, loaded.Started, loaded.Window)
+		loaded.Pauses = pausesWithin(pauses, loaded.Started, loaded.Window)
 	}
 	return loaded, err
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/internal/fault"
 	"github.com/paxbench/paxbench/bench/internal/host"
-	"github.com/paxbench/paxbench/bench/internal/slowsync"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 )
@@ -38,7 +37,7 @@ type Session struct {
 
 	loaded     *load.Result
 	window     window
-	delayed    slowsync.Counts // up to the end of the latest load
+	delayed    host.SyncCounts // up to the end of the latest load
 	system     *result.System  // set by Audit
 	slices     int             // number of slices run so far
 	paused     atomic.Bool     // see Pause

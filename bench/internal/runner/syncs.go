@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/internal/slowsync"
+	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/base/await"
@@ -49,10 +49,10 @@ func (r *Session) runDelayed(ctx context.Context, l load.Config) (*load.Result, 
 	return loaded, nil // the lost host makes the run invalid
 }
 
-func (r *Session) startDelay(ctx context.Context) (slowsync.Counts, error) {
+func (r *Session) startDelay(ctx context.Context) (host.SyncCounts, error) {
 	if r.loaded == nil { // later loads follow a checkDelay
 		if err := r.checkSyncFiles(ctx); err != nil {
-			return slowsync.Counts{}, err
+			return host.SyncCounts{}, err
 		}
 	}
 	return r.site.DelaySyncs(ctx, r.config.SyncTime)
@@ -65,7 +65,7 @@ func (r *Session) endDelay(ctx context.Context) {
 }
 
 // checkDelay checks a finished load. before holds the counts at its start.
-func (r *Session) checkDelay(ctx context.Context, loaded *load.Result, before slowsync.Counts) (err error) {
+func (r *Session) checkDelay(ctx context.Context, loaded *load.Result, before host.SyncCounts) (err error) {
 	if r.delayed, err = r.site.DelaySyncs(ctx, r.config.SyncTime); err != nil {
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
-	"github.com/paxbench/paxbench/bench/peerstable"
+	"github.com/paxbench/paxbench/bench/internal/peerstable"
 )
 
 // Load describes a load that runs for Length, in which each operation has Count commands.

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/peerstable"
+	"github.com/paxbench/paxbench/bench/internal/peerstable"
 	"github.com/paxbench/paxbench/internal/base/await"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/plaintext"
+	"github.com/paxbench/paxbench/internal/render"
 )
 
 // authorityNoticeMax limits how far in advance the status command warns that a certificate authority will expire.
@@ -19,7 +19,7 @@ const RolloverSteps = `"Replace the authority" in docs/operate/security.md`
 func (s *Status) certificateFindings(m *Member) (all []Finding) {
 	add := func(bad bool, do, what string, args ...any) {
 		if bad {
-			what = plaintext.WithoutPackages(fmt.Sprintf(what, args...))
+			what = render.WithoutPackages(fmt.Sprintf(what, args...))
 			all = append(all, Finding{m.Node, fmt.Sprintf("node %d %s", m.Node, what), do})
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/base/plaintext"
 	"github.com/paxbench/paxbench/internal/ops/admin"
+	"github.com/paxbench/paxbench/internal/render"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -27,7 +27,7 @@ func (s *Status) CheckStop(id wire.NodeID) error {
 		why = s.whyNoQuorum(m)
 	}
 	if why != "" {
-		return fmt.Errorf("do not stop node %d yet: %s", id, plaintext.WithoutPackages(why))
+		return fmt.Errorf("do not stop node %d yet: %s", id, render.WithoutPackages(why))
 	}
 	return nil
 }

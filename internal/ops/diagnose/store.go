@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/base/tabular"
 	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/render"
 )
 
 const (
@@ -22,7 +22,7 @@ func sizeText(n uint64) string {
 
 // storeTable returns the table of the nodes' states, or "" if no node reports its size.
 func (s *Status) storeTable() string {
-	t := tabular.Table{Head: []string{"NODE", "KEYS", "DELETED", "STATE", "QUOTA", "STORE FILES", "SNAPSHOT NEEDS"}}
+	t := render.Table{Head: []string{"NODE", "KEYS", "DELETED", "STATE", "QUOTA", "STORE FILES", "SNAPSHOT NEEDS"}}
 	for _, m := range s.all() {
 		if st := m.Store; st != (health.Store{}) {
 			t.Add(fmt.Sprint(m.Node), units.Count(float64(st.Keys)), units.Count(float64(st.DeletedKeys)),

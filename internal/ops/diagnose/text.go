@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/tabular"
 	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/render"
 )
 
 // leadsColumn is the index of the LEADS column, just before LAG. The column only appears for a multi-group cluster.
@@ -56,7 +56,7 @@ func (s *Status) Text() string {
 		answers = "no member answers"
 	}
 	fmt.Fprintf(&b, "cluster %d: %s; %s; %s\n\n", s.Cluster, leads, answers, state)
-	t := tabular.Table{
+	t := render.Table{
 		Head: []string{"NODE", "ADDRESS", "ROLE", "BUILD", "UP", "APPLIED", "LAG", "SNAPSHOT", "LOG", "DISK FREE"},
 		Left: map[int]bool{1: true, 2: true, 3: true},
 	}

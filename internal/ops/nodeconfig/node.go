@@ -20,8 +20,8 @@ import (
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/faultdisk"
 	"github.com/paxbench/paxbench/internal/ops/admin"
-	"github.com/paxbench/paxbench/internal/ops/faultdisk"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -17,11 +17,11 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
 	"github.com/paxbench/paxbench/internal/base/bounded"
 	"github.com/paxbench/paxbench/internal/base/setting"
+	"github.com/paxbench/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/ops/kvhttp"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"

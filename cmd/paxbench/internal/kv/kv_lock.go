@@ -9,9 +9,9 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
+	"github.com/paxbench/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/ops/lockrun"
 )
 

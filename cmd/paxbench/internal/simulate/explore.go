@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine/sim/explore"
+	"github.com/paxbench/paxbench/internal/cli"
 )
 
 // explore visits every reachable state of the selected scope. On Ctrl-C it stops and reports how far it got.

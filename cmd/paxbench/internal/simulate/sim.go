@@ -12,11 +12,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine/sim"
 	"github.com/paxbench/paxbench/engine/sim/explore"
 	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/base/setting"
+	"github.com/paxbench/paxbench/internal/cli"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )

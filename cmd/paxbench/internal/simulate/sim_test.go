@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/engine/sim"
+	"github.com/paxbench/paxbench/internal/cli"
 	"github.com/spf13/pflag"
 )
 

@@ -1,0 +1,16 @@
+// Package ops holds the commands that run, inspect and repair a cluster.
+package ops
+
+import (
+	"github.com/paxbench/paxbench/internal/cli"
+	"github.com/spf13/cobra"
+)
+
+type app struct{ *cli.App }
+
+// Commands returns the commands, with the most important first.
+func Commands(shared *cli.App) []*cobra.Command {
+	a := &app{shared}
+	return []*cobra.Command{newServe(a), newStatus(a), newMembers(a), newTransfer(a), newSubscribe(a), newCert(a),
+		newBackup(a), newRestore(a), newRefound(a), newWAL(a)}
+}
