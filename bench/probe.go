@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/env"
@@ -134,16 +135,21 @@ func probePipe(ctx context.Context, dir, binary string, length time.Duration) (e
 		cmd := exec.Command(cmp.Or(binary, host.SelfBinary), PipePeerCommand)
 		cmd.Stderr = os.Stderr
 		cmd.Env = child.Env(os.Environ())
-		p, err := host.StartPiped(cmd)
+		p, err := child.StartPiped(cmd, child.Single)
 		if err != nil {
 			return env.PipeResult{}, err
 		}
-		defer p.End()
-		defer context.AfterFunc(ctx, func() { _ = p.Kill() })()
+		kill := func() { _ = p.Signal(syscall.SIGKILL) }
+		defer func() {
+			kill()
+			<-p.Exited()
+			_ = p.Out().Close()
+		}()
+		defer context.AfterFunc(ctx, kill)()
 		c := env.PipeConfig{Node: node, Cluster: id, Listen: "127.0.0.1:0", Peers: map[wire.NodeID]string{1: at,
 			node: "127.0.0.1:0"}, Dir: filepath.Join(dir, fmt.Sprintf("pipe%d", node))}
 		var reached string
-		if err := errors.Join(json.NewEncoder(p.In).Encode(c), json.NewDecoder(p.Out).Decode(&reached)); err != nil {
+		if err := errors.Join(json.NewEncoder(p.In()).Encode(c), json.NewDecoder(p.Out()).Decode(&reached)); err != nil {
 			return env.PipeResult{}, fmt.Errorf("bench: pipe: node %d ended before it was ready: %w", node, err)
 		}
 		leader.Peers[node] = reached

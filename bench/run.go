@@ -111,9 +111,6 @@ func Leftovers(dataDir string) []*Leftover { return runner.Leftovers(dataDir) }
 // Judged is a history with the results of both checks: the check by slot and the per-key linearizability check.
 type Judged = own.Judged
 
-// JudgeLimit is the time limit for the Porcupine linearizability check after a run.
-const JudgeLimit = own.JudgeLimit
-
 // JudgeHistory reads a history and checks it twice: in slot order, and then with Porcupine for at most limit. If the
 // file is corrupt, the error is a *history.DamageError that gives the position.
 func JudgeHistory(src io.Reader, limit time.Duration) (*Judged, error) {

@@ -86,7 +86,7 @@ func writePage(w io.Writer, r reportable, format string, noColor bool) error {
 	}
 	switch {
 	case format == "junit":
-		return report.ExperimentsJUnit(w, experiments, runs)
+		return report.JUnit(w, experiments, runs)
 	case format == "html" && runs != nil:
 		return report.HTML(w, runs)
 	case format == "html":

@@ -248,7 +248,7 @@ func (c *reportConfig) write(w io.Writer, records []*record) error {
 	}
 	switch {
 	case c.format == "junit":
-		return report.ExperimentsJUnit(w, experiments, runs)
+		return report.JUnit(w, experiments, runs)
 	case experiments != nil && runs != nil:
 		return cli.Usagef("report: the input mixes records of single runs with records of other commands; report the " +
 			"two kinds separately")

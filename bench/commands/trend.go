@@ -114,7 +114,7 @@ func (a *app) runTrend(c *trendConfig, paths []string) error {
 	if c.order == "time" {
 		slices.SortStableFunc(runs, func(a, b compare.TrendRun) int { return a.Started.Compare(b.Started) })
 	}
-	t := compare.TrendWith(c.figures, runs, c.threshold, c.force)
+	t := compare.TrendOf(c.figures, runs, c.threshold, c.force)
 	return a.writeTo(c.file, func(w io.Writer) error { return c.write(w, t) })
 }
 

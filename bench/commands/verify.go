@@ -91,7 +91,7 @@ func (a *app) verifyHistories(c *verifyConfig, files []string) error {
 	case "html":
 		errs = append(errs, report.ExperimentsHTML(a.Out, pages))
 	case "junit":
-		errs = append(errs, report.ExperimentsJUnit(a.Out, pages, nil))
+		errs = append(errs, report.JUnit(a.Out, pages, nil))
 	}
 	err := errors.Join(errs...)
 	if worst == cli.ExitOK {

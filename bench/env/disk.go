@@ -22,9 +22,6 @@ type (
 	Times = machine.Times
 )
 
-// SyncTooFast is a lower bound on the time of a real fdatasync.
-const SyncTooFast = machine.SyncTooFast
-
 // DiskOf returns the file system that holds dir or, if dir does not exist yet, its nearest existing parent.
 func DiskOf(dir string) (Disk, error) { return machine.DiskOf(dir) }
 

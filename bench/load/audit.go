@@ -74,26 +74,10 @@ func (l *Ledger) findings() *Findings {
 	return f
 }
 
-// AuditSessions compares all sessions of a replica's null state machine with the ledger.
-func (l *Ledger) AuditSessions(states iter.Seq[kv.SessionRow]) *Findings {
-	return l.auditSessions(inGroup1(states))
-}
-
-// inGroup1 labels every row with group 1, for a cluster that has a single group.
-func inGroup1[R any](rows iter.Seq[R]) iter.Seq2[wire.GroupID, R] {
-	return func(yield func(wire.GroupID, R) bool) {
-		for row := range rows {
-			if !yield(1, row) {
-				return
-			}
-		}
-	}
-}
-
-// auditSessions implements AuditSessions for any number of groups.
+// auditSessions compares all sessions of the null state machines with the ledger.
 func (l *Ledger) auditSessions(states iter.Seq2[wire.GroupID, kv.SessionRow]) *Findings {
 	if l.SM != Null {
-		panic("BUG: load: AuditSessions of a " + l.SM.String() + " ledger")
+		panic("BUG: load: auditSessions of a " + l.SM.String() + " ledger")
 	}
 	f := l.findings()
 	seen := make(map[sessionID]bool, len(l.sessions))
@@ -176,14 +160,11 @@ func explains(blocks []seqRange, count, sum uint64) bool {
 	return b.Count <= count && explains(rest, count-b.Count, sum-b.sum()) || explains(rest, count, sum)
 }
 
-// AuditKeys compares all keys of a replica's KV state with the ledger. It does not retain the rows, so they may point
-// into a reused buffer. A row is compared by value if it has one, and by hash otherwise.
-func (l *Ledger) AuditKeys(rows iter.Seq[kv.Row]) *Findings { return l.auditKeys(1, inGroup1(rows)) }
-
-// auditKeys implements AuditKeys for any number of groups. It also checks that each key is in the right group.
+// auditKeys compares all keys of the stores with the ledger, and checks that each is in the right group. It does not retain
+// the rows, so they may point into a reused buffer. A row is compared by value if it has one, and by hash otherwise.
 func (l *Ledger) auditKeys(groups int, rows iter.Seq2[wire.GroupID, kv.Row]) *Findings {
 	if l.SM != KV {
-		panic("BUG: load: AuditKeys of a " + l.SM.String() + " ledger")
+		panic("BUG: load: auditKeys of a " + l.SM.String() + " ledger")
 	}
 	f := l.findings()
 	seen := make([]bool, len(l.keys))

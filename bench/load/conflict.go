@@ -25,12 +25,6 @@ type Conflict struct {
 	Share float64
 }
 
-// ConflictHelp is the help text for the --conflict flag.
-const ConflictHelp = "off, or the share of operations that two nodes propose at the same time, as in 10%. " +
-	"Clients form pairs: one uses the first node, and its rival uses another node. For that share of the " +
-	"operations, both submit a block of the same size at the same moment; otherwise the rival is idle. " +
-	"Needs a closed loop and an even number of --clients"
-
 // ParseConflict parses the value of --conflict.
 func ParseConflict(s string) (Conflict, error) {
 	if s == "off" {

@@ -3,7 +3,7 @@
 // Run drives a set of targets, one per client. In a closed loop, each client keeps a fixed number of operations in
 // flight. In an open loop, operations are due at scheduled times, regardless of how the target responds. Run returns
 // latency histograms, per-interval statistics, a fine-grained timeline for measuring unavailability after faults, and a
-// ledger for the safety audit. A target is a client of the engine (see Dial) or any other implementation of Target.
+// ledger for the safety audit. A target is a client of the engine (see NewTarget) or any other implementation of Target.
 //
 // # What is measured
 //
@@ -39,8 +39,8 @@
 // histograms, locking the ledger and calling the target. An open loop does record each operation separately, because
 // each has its own due time.
 //
-// The generator does not allocate, and it sleeps in the kernel instead of spinning. Against a target that does nothing
-// (NewDiscard), it generates tens of millions of commands per second.
+// The generator does not allocate, and it sleeps in the kernel instead of spinning. Against a target that does nothing,
+// it generates tens of millions of commands per second.
 //
 // # Goroutines
 //

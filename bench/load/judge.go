@@ -50,15 +50,6 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// Judge is like Assess, but returns only the texts of the reasons.
-func (r *Result) Judge(l Limits) (reasons, notes []string) {
-	all, notes := r.Assess(l)
-	for _, why := range all {
-		reasons = append(reasons, why.Text)
-	}
-	return reasons, notes
-}
-
 // Assess returns the reasons why the result is invalid. The result is valid if there are none. notes holds observations
 // that do not invalidate it. Assess looks only at r and l.
 func (r *Result) Assess(l Limits) (reasons []reason.Reason, notes []string) {

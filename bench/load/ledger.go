@@ -11,7 +11,7 @@ import (
 )
 
 // Ledger is the generator's record of which writes were acknowledged and which may have been executed. An audit
-// compares it with the replicas' state (see AuditSessions and AuditKeys).
+// compares it with the replicas' state.
 //
 // The ledger is exact, yet its size does not grow with the number of acknowledged writes. For the null state machine it
 // stores ranges of sequence numbers: one range per session, plus one for each gap left by an unacknowledged block. For

@@ -76,12 +76,6 @@ func (v *Validity) affects() (all reason.Figures) {
 	return all
 }
 
-// Affects reports which kinds of figures the machine or the load generator disturbed.
-func (v *Validity) Affects() (latency, rate, cpu bool) {
-	all := v.affects()
-	return all&reason.Latencies != 0, all&reason.Throughput != 0, all&reason.CPUTime != 0
-}
-
 // Affected returns a sentence that says which figures a disturbance affects and which still hold. It returns "" unless
 // the run is Disturbed.
 func (v *Validity) Affected() string {

@@ -34,7 +34,7 @@ func TestCauses(t *testing.T) {
 		var coded, old Validity
 		reasons, _ := l.Assess(load.Limits{})
 		coded.Add(reasons...)
-		old.Reasons, _ = l.Judge(load.Limits{})
+		old.Reasons = coded.Reasons // an old record has only the texts
 		for _, v := range []Validity{coded, old} {
 			if v.Reason(c.cause) == "" || v.Affected() != c.affected {
 				t.Errorf("%s: %q %q: %q", name, v.Codes, v.Reasons, v.Affected())

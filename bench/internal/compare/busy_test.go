@@ -109,7 +109,7 @@ func TestTrendOfLoads(t *testing.T) {
 		makeBusy(r)
 		runs = append(runs, TrendRun{fmt.Sprint("night-", night), r})
 	}
-	if trend := TrendOf(runs, 0.03, false); len(trend.Series) != 1 || len(trend.Series[0].Tracks[0].Points) != 8 {
+	if trend := TrendOf(nil, runs, 0.03, false); len(trend.Series) != 1 || len(trend.Series[0].Tracks[0].Points) != 8 {
 		t.Errorf("%+v", trend)
 	}
 }

@@ -88,13 +88,8 @@ func (r TrendRun) commit() string {
 
 // TrendOf follows the timings over the commits, in the order in which they first appear in runs. A move must exceed
 // both the noise and threshold. Runs with different settings form separate series. So do runs on different kinds of
-// machine, unless force is true.
-func TrendOf(runs []TrendRun, threshold float64, force bool) *Trend {
-	return TrendWith(nil, runs, threshold, force)
-}
-
-// TrendWith is like TrendOf, and also follows the named metrics. See result.ParseMetric.
-func TrendWith(metrics []string, runs []TrendRun, threshold float64, force bool) *Trend {
+// machine, unless force is true. It also follows the named metrics; see result.ParseMetric.
+func TrendOf(metrics []string, runs []TrendRun, threshold float64, force bool) *Trend {
 	t := &Trend{SchemaVersion: SchemaVersion, Kind: "trend", Threshold: threshold, Commits: []string{},
 		Series: []Series{}}
 	var firsts []*result.Result           // the first run of each series

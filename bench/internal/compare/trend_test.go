@@ -80,11 +80,11 @@ func TestTrendReport(t *testing.T) {
 		"runs left out: 1; the last is file6": changed(func(r *result.Result) { r.Partial = true }),
 	} {
 		var b strings.Builder
-		if err := TrendOf(runs, 0.03, false).Page().Text(&b); err != nil || !strings.Contains(b.String(), want) {
+		if err := TrendOf(nil, runs, 0.03, false).Page().Text(&b); err != nil || !strings.Contains(b.String(), want) {
 			t.Errorf("no %q (error: %v) in\n%s", want, err, &b)
 		}
 	}
-	if _, err := TrendOf(changed(func(r *result.Result) { r.Partial = true }), 0.03, false).ActionEntries(true); err == nil {
+	if _, err := TrendOf(nil, changed(func(r *result.Result) { r.Partial = true }), 0.03, false).ActionEntries(true); err == nil {
 		t.Error("an older commit's figures are exported under the last commit's name")
 	}
 }
@@ -97,7 +97,7 @@ func TestTrendOfOwnProgram(t *testing.T) {
 		{}, nil} {
 		runs[i].Env.Commit, runs[i].Program, runs[i].Config.Extra = "pinned", p, map[string]string{"program": "bank"}
 	}
-	if got := TrendOf(runs, 0.03, false).Commits; !slices.Equal(got, []string{"aaaaaaa", "b+", "file3", "file4"}) {
+	if got := TrendOf(nil, runs, 0.03, false).Commits; !slices.Equal(got, []string{"aaaaaaa", "b+", "file3", "file4"}) {
 		t.Errorf("the commits are %q", got)
 	}
 }
@@ -123,11 +123,11 @@ func TestSeriesNames(t *testing.T) {
 		change(runs[i].Result)
 	}
 	names := map[string]bool{}
-	for i, s := range TrendOf(runs, 0.03, false).Series {
+	for i, s := range TrendOf(nil, runs, 0.03, false).Series {
 		names[s.Name] = true
 		later := *runs[i].Result
 		later.Env.Commit, later.Env.Go, later.Seed = "later", "go2", 9
-		if alone := TrendOf([]TrendRun{{"later", &later}}, 0.03, false).Series[0].Name; alone != s.Name {
+		if alone := TrendOf(nil, []TrendRun{{"later", &later}}, 0.03, false).Series[0].Name; alone != s.Name {
 			t.Errorf("alone, the series %q is called %q", s.Name, alone)
 		}
 	}
@@ -144,7 +144,7 @@ func TestTrendJoinsCores(t *testing.T) {
 		runs[i].Config.Cluster, runs[i].Config.Procs = bench.Process, []int{2, 4, 1}[i]
 		runs[i].Env.Cores, runs[i].Env.GOMAXPROCS = cores, cores
 	}
-	all, later := TrendOf(runs, 0.03, true).Series, TrendOf(runs[1:], 0.03, true).Series
+	all, later := TrendOf(nil, runs, 0.03, true).Series, TrendOf(nil, runs[1:], 0.03, true).Series
 	if len(all) != 2 || len(all[0].Tracks[0].Points) != 2 || all[0].Name != later[0].Name || all[0].Name == all[1].Name {
 		t.Errorf("%+v\nand without the first run\n%+v", all, later)
 	}

@@ -12,31 +12,21 @@ import (
 
 // These are some keys of Summary.Figures, which has the Key of each of result.Metrics. Times are in nanoseconds.
 const (
-	FigureOps  = "ops_per_s"
-	FigureP50  = "p50_ns"
-	FigureP99  = "p99_ns"
-	FigureP999 = "p999_ns"
+	FigureOps = "ops_per_s"
+	FigureP50 = "p50_ns"
+	FigureP99 = "p99_ns"
 
 	// These figures are per operation, summed over the nodes.
-	FigureCPU        = "cpu_ns"
 	FigureFsyncs     = "fsyncs"
 	FigureLogBytes   = "wal_bytes"
 	FigureMessages   = "messages"
 	FigureCollisions = "collisions"
 
-	FigureHitRate = "hit_rate"
-
-	// Only runs on a shaped network have these figures. See result.Link.
-	FigureLinkUtilization   = "link_utilization"
-	FigureLinkAmplification = "link_bytes_per_written_byte"
-
 	FigureElections = "elections" // won during the load; only this engine counts them
-	FigureReadP50   = "read_p50_ns"
 
 	// These figures are the worst among a run's faults. See result.Fault.
 	FigureOutage      = "outage_ns"
 	FigureUnavailable = "unavailable_ns"
-	FigureRecovered   = "recovered_95pct_ns"
 	FigureGap         = "longest_gap_ns"
 )
 

@@ -75,13 +75,6 @@ func (rec *Failover) Markdown() string {
 	return b.String()
 }
 
-// Median returns an engine's median failover time in nanoseconds, and the number of trials. It considers only the
-// trials whose Fast field equals fast.
-func (rec *Failover) Median(engine string, fast bool) (unavailable int64, trials int) {
-	v := rec.times(engine, fast)
-	return int64(median(v)), len(v)
-}
-
 // times returns an engine's failover times in nanoseconds.
 func (rec *Failover) times(engine string, fast bool) (v []float64) {
 	for _, t := range rec.Trials {

@@ -73,7 +73,7 @@ func TestComparisonJUnit(t *testing.T) {
 	} {
 		var b bytes.Buffer
 		var got junitSuites
-		if err := ComparisonsJUnit(&b, []Comparison{{name, c.report}}, nil); err != nil {
+		if err := JUnit(&b, []Experiment{{name, c.report}}, nil); err != nil {
 			t.Fatal(err)
 		}
 		if err := xml.Unmarshal(b.Bytes(), &got); err != nil || got.Failures != c.failures || got.Errors != c.errors ||
@@ -94,6 +94,6 @@ func TestTrendsStayText(t *testing.T) {
 	checkPage(t, "trend", trend)
 	checkWriter(t, "trend", "html", func(w io.Writer) error { return TrendHTML(w, trend) })
 	checkWriter(t, "JUnit", "html", func(w io.Writer) error {
-		return ComparisonsJUnit(w, []Comparison{{markupText, filled[comparison.Report]()}}, nil)
+		return JUnit(w, []Experiment{{markupText, filled[comparison.Report]()}}, nil)
 	})
 }

@@ -398,7 +398,7 @@ func checkFormats(t *testing.T, r *result.Result) {
 	shows("markdown", func(w io.Writer) error { return report.Markdown(w, runs) }, page...)
 	shows("html", func(w io.Writer) error { return report.HTML(w, runs) }, page...)
 	shows("go", r.GoBench, lines...)
-	shows("junit", func(w io.Writer) error { return report.JUnit(w, runs) }, `time="2.000"`)
+	shows("junit", func(w io.Writer) error { return report.JUnit(w, nil, runs) }, `time="2.000"`)
 	shows("hlog", func(w io.Writer) error { return report.Hlog(w, r) }, logged...)
 }
 

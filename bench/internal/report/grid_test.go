@@ -126,7 +126,7 @@ func TestEveryMetricReachesEveryReader(t *testing.T) {
 		}) {
 			t.Errorf("%s is no gate", m.Name)
 		}
-		tracks := comparison.TrendWith([]string{m.Name}, []comparison.TrendRun{{Result: run}}, 0, false).Series[0].Tracks
+		tracks := comparison.TrendOf([]string{m.Name}, []comparison.TrendRun{{Result: run}}, 0, false).Series[0].Tracks
 		if !slices.ContainsFunc(tracks, func(k comparison.Track) bool { return k.Name == m.Name }) {
 			t.Errorf("%s has no trend", m.Name)
 		}

@@ -62,26 +62,10 @@ type junitMessage struct {
 // A missed objective or a safety violation is a failure, and an invalid or interrupted measurement is an error. The
 // safety case is skipped if safety was not checked, and each replica that was not read back adds another skipped case.
 // The objectives of an invalid, interrupted or violated run are skipped, because it is unknown whether they were met.
-func JUnit(w io.Writer, runs []Run) error { return ExperimentsJUnit(w, nil, runs) }
-
-// Comparison is the report of a comparison together with the name that identifies it.
-type Comparison struct {
-	Name   string
-	Report *comparison.Report
-}
-
-// ComparisonsJUnit is ExperimentsJUnit for comparisons.
-func ComparisonsJUnit(w io.Writer, comparisons []Comparison, runs []Run) error {
-	var all []Experiment
-	for _, c := range comparisons {
-		all = append(all, Experiment{c.Name, c.Report})
-	}
-	return ExperimentsJUnit(w, all, runs)
-}
-
-// ExperimentsJUnit is like JUnit, but also writes a suite with the verdict of each experiment, followed by a suite for
-// each run in its record. A comparison's suite also has a case for each metric and objective.
-func ExperimentsJUnit(w io.Writer, experiments []Experiment, runs []Run) error {
+//
+// Each experiment is a suite with its verdict, followed by a suite for each run in its record. A comparison's suite also
+// has a case for each metric and objective.
+func JUnit(w io.Writer, experiments []Experiment, runs []Run) error {
 	var suites []junitSuite
 	for _, e := range experiments {
 		s := junitSuite{Name: e.Name, Time: "0", Cases: []junitCase{verdictCase(e)}}

@@ -129,7 +129,7 @@ func TestRunsStayText(t *testing.T) {
 		checkWriter(t, "benchmark lines", "text", r.GoBench)
 		checkWriter(t, "runs", "markdown", func(w io.Writer) error { return Markdown(w, runs) })
 		checkWriter(t, "runs", "html", func(w io.Writer) error { return HTML(w, runs) })
-		checkWriter(t, "JUnit", "html", func(w io.Writer) error { return JUnit(w, runs) })
+		checkWriter(t, "JUnit", "html", func(w io.Writer) error { return JUnit(w, nil, runs) })
 		if !r.Violates() {
 			checkWriter(t, "hgrm", "text", func(w io.Writer) error { return Hgrm(w, r, "response") })
 			checkWriter(t, "hlog", "text", func(w io.Writer) error { return Hlog(w, r) })

@@ -220,22 +220,6 @@ func (p *Published) headline() string {
 // intervalText matches the interval after a figure. Every interval starts with a digit.
 var intervalText = regexp.MustCompile(` \(\d[^()]* to [^()]*\)`)
 
-// peersHeadline returns the README's row for the comparison with other engines, or nil if there is none.
-func (p *Published) peersHeadline() []string {
-	var all []float64
-	for at := 0; len(p.peers.Runs) > 0 && at < len(p.peers.Runs[0].Cells); at++ {
-		if f, _, ok := p.peers.Runs[0].speedup(at); ok {
-			all = append(all, f.Median)
-		}
-	}
-	if all == nil {
-		return nil
-	}
-	return []string{"Compared with the fastest of etcd raft, hashicorp raft and dragonboat",
-		fmt.Sprintf("%d workloads, generated in the leader's process", len(all)),
-		fmt.Sprintf("%.2f to %.2f times the throughput", slices.Min(all), slices.Max(all))}
-}
-
 // anyOf lists the distinct descriptions in machines.
 func anyOf(machines []string) string {
 	return strings.Join(slices.Compact(slices.Sorted(slices.Values(machines))), "; or ")

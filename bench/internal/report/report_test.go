@@ -30,7 +30,7 @@ func TestGolden(t *testing.T) {
 		golden(t, name+".hlog", regexp.MustCompile(`HIST\S+`).ReplaceAll(hlog.Bytes(), []byte("HIST...")))
 	}
 	var junit bytes.Buffer
-	if err := JUnit(&junit, []Run{{"closed", closed()}, {"slow", slow()}, {"faulty", faulty()},
+	if err := JUnit(&junit, nil, []Run{{"closed", closed()}, {"slow", slow()}, {"faulty", faulty()},
 		{"violated", violated()}}); err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +124,7 @@ func TestNoHistogram(t *testing.T) {
 // failure.
 func TestJUnitCounts(t *testing.T) {
 	var b bytes.Buffer
-	if err := JUnit(&b, []Run{{"a<b", closed()}, {"slow", slow()}, {"faulty", faulty()},
+	if err := JUnit(&b, nil, []Run{{"a<b", closed()}, {"slow", slow()}, {"faulty", faulty()},
 		{"violated", violated()}}); err != nil {
 		t.Fatal(err)
 	}
@@ -177,7 +177,7 @@ func TestJUnitIsGreenOnlyOnSuccess(t *testing.T) {
 		}
 		var b bytes.Buffer
 		var got junitSuites
-		if err := errors.Join(ExperimentsJUnit(&b, experiments, runs), xml.Unmarshal(b.Bytes(), &got)); err != nil {
+		if err := errors.Join(JUnit(&b, experiments, runs), xml.Unmarshal(b.Bytes(), &got)); err != nil {
 			t.Fatal(err)
 		}
 		if green := got.Tests > 0 && got.Failures+got.Errors == 0; green != c.green {
@@ -239,7 +239,7 @@ func TestNotReadBack(t *testing.T) {
 		"markdown": func(w io.Writer) error { return Markdown(w, one) },
 		"of two":   func(w io.Writer) error { return Markdown(w, two) },
 		"html":     func(w io.Writer) error { return HTML(w, two) },
-		"junit":    func(w io.Writer) error { return JUnit(w, one) },
+		"junit":    func(w io.Writer) error { return JUnit(w, nil, one) },
 		"hgrm":     func(w io.Writer) error { return Hgrm(w, r, "response") },
 		"hlog":     func(w io.Writer) error { return Hlog(w, r) },
 	} {

@@ -82,7 +82,7 @@ func sampleTrend() *comparison.Trend {
 			runs = append(runs, comparison.TrendRun{Result: r})
 		}
 	}
-	return comparison.TrendOf(runs, 0.03, false)
+	return comparison.TrendOf(nil, runs, 0.03, false)
 }
 
 // sampleSweep returns six rounds of every combination of the axes, such as "nodes=1,3". The last combination is invalid.

@@ -218,11 +218,6 @@ func Serve(c NodeConfig, command health.Command, logger *slog.Logger) (*engine.N
 	})
 }
 
-// OpenWith is like Open, but runs the given state machine.
-func (c NodeConfig) OpenWith(machine func(wire.GroupID) engine.StateMachine, logger *slog.Logger) (*engine.Node, error) {
-	return Open(c, logger, func(config *engine.Config) { config.NewStateMachine = machine })
-}
-
 // Open starts the replica in this process, after configure has completed its configuration.
 func Open(c NodeConfig, logger *slog.Logger, configure func(*engine.Config)) (*engine.Node, error) {
 	policy, err := wal.ParsePolicy(c.Settings.Fsync)

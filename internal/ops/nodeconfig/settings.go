@@ -60,7 +60,7 @@ func DefaultSettings() Settings {
 const LeaseDefault = 200 * time.Millisecond
 
 // Table describes the fields of s. The flags of serve and of every benchmark, the arguments of a node and the record of
-// a run all follow from it. To add a setting, add a field and a row, and use the field in NodeConfig.OpenWith.
+// a run all follow from it. To add a setting, add a field and a row, and use the field in Open.
 func Table(s *Settings) setting.Table {
 	return slices.Concat(setting.In(setting.Cluster, setting.Table{
 		{Name: "mode", Value: &s.Mode, Choices: Protocols, Record: "mode",

@@ -1,51 +1,13 @@
 package load
 
 import (
-	"cmp"
-	"context"
 	"errors"
-	"fmt"
 	"sync"
 
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/wire"
 )
-
-// dialsMax limits the number of clients that connect concurrently, because each new session takes a slot in the log.
-const dialsMax = 16
-
-// Dial connects c.Clients clients and returns them as targets for Run. If cc leaves a block size or queue limit at
-// zero, Dial sets it to suit the load c. If Dial fails, it leaves no connection open.
-func Dial(ctx context.Context, cc client.Config, c Config) ([]Target, error) {
-	c = c.withDefaults()
-	if err := c.Validate(); err != nil {
-		return nil, err
-	}
-	cc.BlockBytes = cmp.Or(cc.BlockBytes, wire.BlockBytesMax)
-	cc.BlockCommands = cmp.Or(cc.BlockCommands, c.BlockCommands)
-	cc.QueriesMax = cmp.Or(cc.QueriesMax, queriesMax)
-	// Each block holds at least one command, so a queue of Inflight blocks is always large enough.
-	cc.QueueBlocks = cmp.Or(cc.QueueBlocks, min(max(c.Inflight, 64), 1<<20))
-	targets := make([]Target, c.Clients)
-	slots := make(chan struct{}, dialsMax)
-	errs := await.Each(targets, func(i int, _ Target) error {
-		slots <- struct{}{}
-		defer func() { <-slots }()
-		cl, err := client.Dial(ctx, cc)
-		if err == nil {
-			targets[i] = NewTarget(cl)
-		}
-		return err
-	})
-	for i, err := range errs {
-		if err != nil {
-			_ = Close(targets) // the dial error matters more than a close error
-			return nil, fmt.Errorf("load: client %d of %d: %w", i+1, c.Clients, err)
-		}
-	}
-	return targets, nil
-}
 
 // Close closes all targets concurrently.
 func Close(targets []Target) error {

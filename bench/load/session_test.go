@@ -3,9 +3,7 @@ package load
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"strings"
 	"testing"
 	"time"
 
@@ -36,6 +34,20 @@ func realNode(t testing.TB, sm SM) (addr string, node *engine.Node) {
 	return c.Members[1], c.Nodes[1]
 }
 
+// dial connects the load's clients to the node at addr.
+func dial(ctx context.Context, addr string, c Config) (targets []Target, err error) {
+	c = c.withDefaults()
+	for range c.Clients {
+		cl, err := client.Dial(ctx, client.Config{Cluster: 7, Addrs: []string{addr}, BlockBytes: wire.BlockBytesMax,
+			BlockCommands: c.BlockCommands, QueriesMax: queriesMax, QueueBlocks: max(c.Inflight, 64)})
+		if err != nil {
+			return nil, errors.Join(err, Close(targets))
+		}
+		targets = append(targets, NewTarget(cl))
+	}
+	return targets, nil
+}
+
 // TestAgainstEngine runs loads end to end, through the client library and a real node, and audits the result. If the
 // adapter passed on a wrong sequence number, slot or status, the audit would fail.
 func TestAgainstEngine(t *testing.T) {
@@ -51,7 +63,7 @@ func TestAgainstEngine(t *testing.T) {
 		c.Clients, c.Seed, c.Dist = 3, 5, Zipf(0.8)
 		addr, _ := realNode(t, c.SM)
 		ctx := t.Context()
-		targets, err := Dial(ctx, client.Config{Cluster: 7, Addrs: []string{addr}}, c)
+		targets, err := dial(ctx, addr, c)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -87,7 +99,7 @@ func TestNodeDies(t *testing.T) {
 	testlong.Slow(t)
 	addr, node := realNode(t, Null)
 	c := Config{SM: Null, Clients: 2, Inflight: 1000, Duration: 700 * time.Millisecond, Drain: 500 * time.Millisecond}
-	targets, err := Dial(t.Context(), client.Config{Cluster: 7, Addrs: []string{addr}}, c)
+	targets, err := dial(t.Context(), addr, c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,26 +117,13 @@ func TestNodeDies(t *testing.T) {
 	}
 }
 
-// TestDialFails checks that a dial error names the client and the cause, and that Dial validates its settings.
-func TestDialFails(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-	defer cancel()
-	_, err := Dial(ctx, client.Config{Cluster: 7, Addrs: []string{"127.0.0.1:1"}}, Config{Clients: 2})
-	if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(fmt.Sprint(err), "client 1 of 2") {
-		t.Error(err)
-	}
-	if _, err := Dial(ctx, client.Config{}, Config{Clients: -1}); err == nil {
-		t.Error("settings are not validated")
-	}
-}
-
 // BenchmarkEngineNull runs the generator against one real node with fsync disabled.
 func BenchmarkEngineNull(b *testing.B) {
 	for _, api := range []API{APIBlock, APICall} {
 		b.Run(api.String(), func(b *testing.B) {
 			addr, _ := realNode(b, Null)
 			c := Config{SM: Null, Clients: 2, Inflight: 16384, API: api, Ops: uint64(b.N)}
-			targets, err := Dial(b.Context(), client.Config{Cluster: 7, Addrs: []string{addr}}, c)
+			targets, err := dial(b.Context(), addr, c)
 			if err != nil {
 				b.Fatal(err)
 			}
