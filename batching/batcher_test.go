@@ -56,9 +56,6 @@ func firsts(t *testing.T, v wire.Batch) (w []int) {
 		if !ok {
 			return w
 		}
-		if err := blk.CheckCommands(); err != nil {
-			t.Fatal(err)
-		}
 		w = append(w, int(blk.First())-1)
 	}
 }
@@ -434,7 +431,7 @@ func BenchmarkBatcher(b *testing.B) {
 func TestBatcherTakeAfter(t *testing.T) {
 	b := New[int](Config{})
 	b.Add(0, item(7, 3, 10))
-	f, waiters, _ := b.TakeAfter(wire.AppendTime(nil, 42), []int{-1})
+	f, waiters, _ := b.TakeAfter(wire.Directive{Kind: wire.DirectiveTime, Value: 42}.Append(nil), []int{-1})
 	defer f.Release()
 	v := value(t, f)
 	blocks := v.Blocks()

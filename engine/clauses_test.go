@@ -137,9 +137,11 @@ func TestMisplacedInputIsRefused(t *testing.T) { synctest.Test(t, testMisplacedI
 
 func testMisplacedInputIsRefused(t *testing.T) {
 	c := newCluster(t, 3, false, nil)
-	for _, blk := range [][]byte{wire.AppendTime(nil, 1<<62), wire.AppendLevel(nil, 1),
-		wire.Directive{Kind: wire.DirectiveUUID, Value: wire.FoundingMin, Arg: 3}.Append(nil, 3),
-		wire.Directive{Kind: wire.DirectiveSaltedOpen}.Append(nil, 0)} {
+	oldTime := wire.AppendBlockHeader(nil, 1<<64-1, 0x454d495442585000, 1<<62, 0, 0) // as old logs have it
+	for _, blk := range [][]byte{oldTime, wire.Directive{Kind: wire.DirectiveTime, Value: 1 << 62}.Append(nil),
+		wire.Directive{Kind: wire.DirectiveLevels, Arg: 1}.Append(nil),
+		wire.Directive{Kind: wire.DirectiveUUID, Value: wire.FoundingMin, Arg: 3}.Append(nil),
+		wire.Directive{Kind: wire.DirectiveSaltedOpen}.Append(nil)} {
 		err := c.Leader().Group(1).ProposeBlock(wire.GetCopy(blk), CompletionFunc(func(*Result) {}))
 		if !errors.Is(err, ErrInvalid) {
 			t.Errorf("block %x: %v", blk, err)
@@ -240,34 +242,16 @@ func TestOlderBuildIsNotAdded(t *testing.T) {
 	}
 }
 
-// TestWhichChangesAreChecked checks that the checks for a new member refuse no other change. An operator could not remove
-// a failed node during an upgrade, or would get a refusal from a follower instead of the leader's address.
+// TestWhichChangesAreChecked checks that a node asks for a new member's identity only if it can.
 func TestWhichChangesAreChecked(t *testing.T) { synctest.Test(t, testWhichChangesAreChecked) }
 
 func testWhichChangesAreChecked(t *testing.T) {
-	three, promote := stoppedNode(t, 3), paxos.Change{Promote: 4}
-	for name, c := range map[string]struct {
-		ch                             paxos.Change
-		follows, upgraded, noHandshake bool
-		want                           error // ErrClosed if the change reaches the stopped loop
-	}{
-		"fourth voter":  {ch: promote, want: ErrMembers},
-		"removal":       {ch: paxos.Change{Remove: 2}, want: ErrClosed},
-		"on a follower": {ch: promote, follows: true, want: ErrClosed},
-		"all upgraded":  {ch: promote, upgraded: true, want: ErrClosed},
-		"no handshake":  {ch: paxos.Change{Add: wire.Member{Node: 4, Addr: "127.0.0.1:0"}}, noHandshake: true, want: ErrClosed},
-	} {
-		n := standIn(t, three)
-		n.tcp, n.c.spelledQuorums = new(transport.TCP), paxos.Quorums{Prepare: 2, Accept: 2}
-		if !c.noHandshake {
-			giveAgreement(t, n, identity.Stored{Required: c.upgraded})
-		}
-		setLeading(n, !c.follows)
-		if err := n.groups[0].ChangeMembers(t.Context(), c.ch); !errors.Is(err, c.want) {
-			t.Errorf("%s: got %v, want %v", name, err, c.want)
-		}
+	n := standIn(t, stoppedNode(t, 3))
+	setLeading(n, true)
+	add := paxos.Change{Add: wire.Member{Node: 4, Addr: "127.0.0.1:0"}}
+	if err := n.groups[0].ChangeMembers(t.Context(), add); !errors.Is(err, ErrClosed) { // it has reached the stopped loop
+		t.Errorf("without a handshake: %v", err)
 	}
-	n := standIn(t, three)
 	giveAgreement(t, n, identity.Stored{})
 	if err := n.checkNewMember(wire.Member{Node: n.c.Node}); err != nil { // it has no transport with which to ask
 		t.Errorf("the node checks itself: %v", err)
@@ -298,8 +282,7 @@ type duplicating struct{ transport.Transport }
 
 func (duplicating) Duplicates() bool { return true }
 
-// TestForwardedChange checks that a refusal is not final if a duplicate of the request may start the change again, and
-// that no request is sent that the leader could not read.
+// TestForwardedChange checks that a refusal is not final if a duplicate of the request may start the change again.
 func TestForwardedChange(t *testing.T) { synctest.Test(t, testForwardedChange) }
 
 func testForwardedChange(t *testing.T) {
@@ -318,12 +301,6 @@ func testForwardedChange(t *testing.T) {
 	long := paxos.Change{Add: wire.Member{Node: 4, Addr: strings.Repeat("a", wire.AddrBytesMax+1)}}
 	if _, err := follower.Group(1).EnsureMembers(ctx, long); !errors.Is(err, ErrMembers) {
 		t.Errorf("an address that is too long: %v", err)
-	}
-	n := standIn(t, follower)
-	giveAgreement(t, n, identity.Stored{})
-	n.relay = follower.relay
-	if _, err := n.groups[0].leaderListing(ctx); !errors.Is(err, ErrNotLeader) {
-		t.Errorf("at level 0: %v", err)
 	}
 }
 

@@ -334,7 +334,6 @@ type Config struct {
 	stallTicks       int    // set only by tests
 	limits           Limits // set only by tests
 
-	spelledQuorums paxos.Quorums // explicit sizes that Open replaced by the default because they equal a majority
 }
 
 // command holds what only "paxbench serve" sets.

@@ -74,10 +74,12 @@ func TestMessagesPerWrite(t *testing.T) {
 
 // TestIdleWakeups checks that the leader of an idle cluster wakes up only to send 25 heartbeats a second, and that no
 // deadline of a follower passes. Once a second, each of the four directions in use also measures its round trip.
+// Each node reports its speed to both peers five times a second.
 func TestIdleWakeups(t *testing.T) {
 	c := newSteppedCluster(t, 3, 1, 0)
 	want := frames(0, 50)
 	want[wire.KindPiece], want[wire.KindReceipt] = 4, 4
+	want[wire.KindSpeed] = 30
 	if got := c.count(1, func() { c.run(100) }); !maps.Equal(got, want) || c.timers != 25 {
 		t.Errorf("in 100 ticks: %d wakeups by a deadline, frames %v", c.timers, got)
 	}

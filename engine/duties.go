@@ -139,17 +139,13 @@ func (h dutyHost) Send(to wire.NodeID, kind wire.Kind, report []byte) {
 	h.n.net.Send(to, m.Encode(h.n.c.Cluster))
 }
 
-func (h dutyHost) ReadsSpeed(peer wire.NodeID) bool {
-	return h.connected(peer) && h.n.admission.ReadsSpeed(peer)
-}
-
 func (h dutyHost) SharesClocks() bool { return h.n.admission.SharesClocks() }
 
 func (h dutyHost) ReadsClock(peer wire.NodeID) bool {
 	return h.connected(peer) && h.n.admission.ReadsClock(peer)
 }
 
-// connected reports whether a peer has a connection. One that has none may return with an older build.
+// connected reports whether a peer has a connection. One that has none may return with v0.9.0, which reads no Clock frames.
 func (h dutyHost) connected(peer wire.NodeID) bool {
 	return h.n.tcp == nil || h.n.tcp.PeerAddr(peer) != ""
 }

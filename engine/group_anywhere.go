@@ -9,7 +9,6 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/forward"
 	"github.com/paxbench/paxbench/engine/internal/server"
 	"github.com/paxbench/paxbench/engine/transport/certs"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -18,15 +17,14 @@ import (
 // lead forwards the command to the leader. Do waits through elections, lost messages and a busy leader until ctx ends.
 // Concurrent calls share their round trips, and are executed in any order. Once Do has returned, even with
 // ErrUnknown, its command is never executed after a later command on this Group. A caller that gives up does not
-// delay the others, except below level 3, where later calls wait until its command is no longer in flight.
+// delay the others.
 //
 // On a node that does not lead, the local state machine may not have applied the command yet when Do returns. Use Read
 // or ReadBarrier to read it back.
 //
 // ErrUnknown means that the command may have been executed: ctx ended, the node stopped or its session was evicted
 // while it was in flight. Every other error means that it was not: ctx.Err(), ErrTooLarge, ErrBusy, ErrClosed,
-// ErrRemoved, ErrDiverged, or a *NotLeaderError if the leader runs an older build that accepts no forwarded commands.
-// MayBeDone tells the two cases apart.
+// ErrRemoved or ErrDiverged. MayBeDone tells the two cases apart.
 //
 // With the context of a WhileLeading job, Do never forwards or resends the command; see WhileLeading.
 func (g *Group) Do(ctx context.Context, cmd []byte) ([]byte, error) {
@@ -41,8 +39,7 @@ func (g *Group) Do(ctx context.Context, cmd []byte) ([]byte, error) {
 // leader which slot it must apply first, and then queries its own state machine. Concurrent calls share that request.
 // Read waits through elections until ctx ends. A query that has not begun by then is not run.
 //
-// It returns the errors of Query, ErrAuxiliary and ErrRemoved. A *NotLeaderError means that the leader runs an older
-// build that does not support such reads.
+// It returns the errors of Query, ErrAuxiliary and ErrRemoved.
 func (g *Group) Read(ctx context.Context, req []byte) ([]byte, error) {
 	return g.readAnywhere(ctx, func(w CommandDone) error { return g.requests.GoRead(req, w) })
 }
@@ -84,26 +81,13 @@ func (g *Group) reachable() error {
 	if leader == g.node.c.Node {
 		return nil
 	}
-	switch ok, known := g.node.servesFollowers(leader); {
+	switch {
 	case g.loop.Status().Removed:
 		return ErrRemoved
-	case !known:
+	case leader == 0:
 		return forward.ErrNoLeader
-	case !ok:
-		return &NotLeaderError{Leader: leader, Addr: g.addr(leader)}
 	}
 	return nil
-}
-
-// servesFollowers reports whether a peer's build accepts forwarded blocks and requests for a read index. A transport
-// without a handshake cannot tell. It is safe to send them anyway, because an older node drops an unknown frame.
-func (n *Node) servesFollowers(peer wire.NodeID) (ok, known bool) {
-	if t, is := n.net.(interface {
-		ServesFollowers(wire.NodeID) (ok, known bool)
-	}); is {
-		return t.ServesFollowers(peer)
-	}
-	return peer != 0, peer != 0
 }
 
 // duplicates reports whether the transport may deliver a frame twice. TCP does not.
@@ -114,12 +98,10 @@ func (n *Node) duplicates() bool {
 	return n.tcp == nil
 }
 
-// forwardTo returns the node to which this node can forward blocks, or 0 if it leads or has no such leader.
+// forwardTo returns the node to which this node can forward blocks, or 0 if it leads or knows no leader.
 func (g *Group) forwardTo() wire.NodeID {
 	if leader := g.loop.Leader(); leader != g.node.c.Node {
-		if ok, _ := g.node.servesFollowers(leader); ok {
-			return leader
-		}
+		return leader
 	}
 	return 0
 }
@@ -190,7 +172,6 @@ type sessionHost struct {
 
 func (h sessionHost) Reachable() error    { return h.g.reachable() }
 func (h sessionHost) Leader() wire.NodeID { return h.g.loop.Leader() }
-func (h sessionHost) Fences() bool        { return h.n.admission.EntryLevel() >= feature.Fences }
 func (h sessionHost) Spacing() int64      { return h.g.loop.Spacing() }
 
 func (h sessionHost) Propose(block *wire.Buffer, done Completion) (_ wire.Status, repeats bool) {

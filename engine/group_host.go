@@ -103,8 +103,7 @@ func (h groupHost) OwnMembers(m paxos.Memberships) paxos.Memberships {
 	return h.g.node.paxos(h.g.id).Own(m)
 }
 
-// CheckChange refuses to give a node the address of another member, and to add a read replica while a member may not
-// support read replicas.
+// CheckChange refuses to give a node the address of another member.
 func (h groupHost) CheckChange(ch paxos.Change) error {
 	g, target := h.g, ch.Add
 	if ch.Move.Node != 0 {
@@ -114,9 +113,6 @@ func (h groupHost) CheckChange(ch paxos.Change) error {
 		if g.node.tcp != nil && m.Node != target.Node && addrbook.Same(g.addr(m.Node), target.Addr) {
 			return &MembersError{Reason: fmt.Sprintf("node %d is at %s", m.Node, cmp.Or(ch.Add.Addr, ch.Move.Addr))}
 		}
-	}
-	if ch.ReadReplica {
-		return refusedChange(g.node.admission.CheckReadReplicas(g.id))
 	}
 	return nil
 }

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/request"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -16,18 +16,15 @@ func (g *Group) StateMachineVersion() int { return g.applier.Version() }
 
 // ResetResultHash makes all replicas forget that their results have differed. Call it only if you know that their states
 // are equal, and only the wording of a result has differed. It works while the group refuses commands with ErrDiverged. It
-// must be called on the leader, and returns ErrNotUpgraded or the errors of [Group.Propose].
+// must be called on the leader, and returns the errors of [Group.Propose].
 func (g *Group) ResetResultHash(ctx context.Context) error {
-	return g.proposeAtLevel(ctx, 2, wire.Directive{Kind: wire.DirectiveResultsReset, Arg: 2})
+	return g.proposeDirective(ctx, wire.Directive{Kind: wire.DirectiveResultsReset, Arg: feature.ResultHash})
 }
 
-// proposeAtLevel proposes a directive that needs the given level, and waits until it is executed.
-func (g *Group) proposeAtLevel(ctx context.Context, level int, d wire.Directive) error {
+// proposeDirective proposes a directive, and waits until it is executed.
+func (g *Group) proposeDirective(ctx context.Context, d wire.Directive) error {
 	if err := ctx.Err(); err != nil {
 		return err
-	}
-	if g.node.admission.LevelsAbove(identity.Levels{}).Level < level {
-		return ErrNotUpgraded
 	}
 	done := make(chan error, 1)
 	if s := g.loop.ProposeDirective(d, 0, CompletionFunc(func(r *Result) { done <- r.Err() })); s != wire.StatusOK {

@@ -131,11 +131,6 @@ func (g *Group) checkChange(ch paxos.Change) error {
 	if ch.Move.Node != 0 {
 		return g.node.addrs.CheckMove(ch.Move)
 	}
-	if !ch.ReadReplica {
-		if err := g.node.admission.CheckGrowth(g.id); err != nil {
-			return refusedChange(err)
-		}
-	}
 	if ch.Add.Node != 0 {
 		return g.node.checkNewMember(ch.Add)
 	}
@@ -160,7 +155,10 @@ func (n *Node) checkNewMember(m wire.Member) error {
 		}
 	}
 	s, err := n.tcp.AskAt(ctx, m.Node, m.Addr)
-	if no := (*transport.DeniedError)(nil); err != nil && (!errors.As(err, &no) || no.Reason != transport.RejectVersion) {
+	if no, ok := errors.AsType[*transport.DeniedError](err); ok && no.Reason == transport.RejectVersion {
+		return refusedChange(transport.RefuseOldBuild(m.Node))
+	}
+	if err != nil {
 		return nil
 	}
 	return refusedChange(n.admission.CheckNew(m.Node, s))

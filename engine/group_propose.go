@@ -19,7 +19,7 @@ func (g *Group) propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done
 		return wire.StatusInvalid // a client could otherwise move the replicated time or the level ahead for good
 	}
 	if opensSession(blk) {
-		return g.proposeSession(frame, blk, timeout, done)
+		return g.proposeSession(frame, timeout, done)
 	}
 	return g.loop.Propose(frame, blk, timeout, done)
 }

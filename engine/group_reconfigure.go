@@ -17,8 +17,7 @@ import (
 // them. On a node that does not lead, Members may not show the change yet when EnsureMembers returns.
 //
 // ErrUnknown means that the change may be done or may still happen. Every other error means that nothing has changed:
-// a *MembersError, ctx.Err(), ErrClosed, ErrRemoved, or a *NotLeaderError. Only the leader takes the call while a
-// member may still run an older build.
+// a *MembersError, ctx.Err(), ErrClosed or ErrRemoved.
 func (g *Group) EnsureMembers(ctx context.Context, ch paxos.Change) (Membership, error) {
 	if parsed, err := reconfig.Parse(reconfig.Format(ch)); err != nil || parsed != ch ||
 		len(ch.Add.Addr+ch.Move.Addr) > wire.AddrBytesMax {
@@ -61,13 +60,6 @@ func (g *Group) leaderListing(ctx context.Context) (*reconfig.Listing, error) {
 				return n.relay.Answer(reply.Bytes()) == nil
 			})).Frame(f)
 			return true
-		}
-	default:
-		switch ok, known := n.admission.ServesChanges(leader); {
-		case !known:
-			return nil, fmt.Errorf("node %d leads, and may run an older build: make the change on that node", leader)
-		case !ok: // the leader would drop the request
-			return nil, &NotLeaderError{Leader: leader, Addr: g.addr(leader)}
 		}
 	}
 	return reconfig.List(ctx, leader, func(ctx context.Context, op string) ([]byte, error) {

@@ -10,22 +10,13 @@ import (
 // session with a new client. An ID derived from the log position alone would repeat in every cluster, and sessions can
 // be opened before the cluster UUID is chosen. The node that proposes a session therefore adds a random salt, which is
 // XORed into the ID.
-//
-// Older builds ignore the salt and would compute different IDs. A cluster that was bootstrapped by an older build
-// therefore uses no salts, and relies on its UUID (see apply.UUID).
 
 // opensSession reports whether blk asks for a new session.
 func opensSession(blk wire.Block) bool { return blk.Count() == 0 && blk.Session() == 0 }
 
 // proposeSession is like propose, for a block that opens a session.
-func (g *Group) proposeSession(frame *wire.Buffer, blk wire.Block, timeout uint64, done Completion) wire.Status {
+func (g *Group) proposeSession(frame *wire.Buffer, timeout uint64, done Completion) wire.Status {
 	n := g.node
-	switch native, certain := n.admission.Native(); {
-	case !certain:
-		return wire.StatusNotLeader
-	case !native:
-		return g.loop.Propose(frame, blk, timeout, done)
-	}
 	salted := wire.Directive{Kind: wire.DirectiveSaltedOpen, Value: rand.Uint64()}
 	if n.driver != nil {
 		salted.Value = n.driver.c.Salt()

@@ -12,7 +12,6 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -100,9 +99,6 @@ func freeSpace(dir string) int64 {
 func (n *Node) logSpace() int64 {
 	if n.driver != nil {
 		return 1 << 40 // a simulated disk has no size
-	}
-	if n.admission.Levels().Level < feature.LongLog {
-		return 0 // the node may be rolled back to a build that loads its whole log into memory
 	}
 	return min(freeSpace(n.c.walDir()), n.c.snapshotSpace())
 }

@@ -163,7 +163,7 @@ func (n *Node) measureNode(m *measure.List) {
 	for i, v := range net.Dropped {
 		by("frames_dropped_total", transport.Drop(i).String(), v, "Messages that were not sent.")
 	}
-	for i, v := range net.Rejections() {
+	for i, v := range net.Rejected {
 		by("connections_rejected_total", transport.Reject(i).String(), v,
 			"Connections that were rejected or closed by this node.")
 	}

@@ -44,7 +44,7 @@ func (n *Node) openAdmission(descriptor *identity.Agreement, startsAlone bool) (
 	ac := admission.Config{
 		Node: c.Node, Nodes: c.nodes(), Join: c.Join, Bootstrap: c.Bootstrap, Unattended: c.Unattended,
 		AcceptTornTail: c.AcceptTornTail, StartsAlone: startsAlone, Auxiliary: c.auxiliary(), Simulated: n.driver != nil,
-		Quorums: c.Quorums, SpelledQuorums: c.spelledQuorums, RecoveryQuorum: min(pc.HealQuorum(), len(pc.Nodes)-1),
+		Quorums: c.Quorums, RecoveryQuorum: min(pc.HealQuorum(), len(pc.Nodes)-1),
 		RunID: n.runID(), Descriptor: descriptor, FS: c.dirFS(), Dir: c.Dir, Log: n.log,
 		CannotRecover: !c.Join && remedy.NeedsAll(len(pc.Nodes), pc.HealQuorum()),
 		AutoBootstrap: c.fromCommand().AutoBootstrap, AuxiliaryNodes: c.Auxiliary, Audited: c.fromCommand().Benchmark,
@@ -76,10 +76,6 @@ func (h admissionHost) Now() int64   { return h.n.leaseTime() }
 func (h admissionHost) Ready() error { return h.n.caughtUp() }
 func (h admissionHost) Send(to wire.NodeID, m *wire.Message) {
 	h.n.net.Send(to, m.Encode(h.n.c.Cluster))
-}
-
-func (h admissionHost) ServesFollowers(peer wire.NodeID) (ok, known bool) {
-	return h.n.servesFollowers(peer)
 }
 
 func (h admissionHost) Discard() {

@@ -118,7 +118,7 @@ func (n *Node) receiveReport(f *wire.Buffer, receive func(from wire.NodeID, repo
 func (n *Node) newLinks() *flow.Links {
 	c := flow.Config{Cluster: n.c.Cluster, Node: n.c.Node, Transport: n.net, Now: n.nanotime,
 		PieceBytes: n.limits.PieceBytes, First: n.randomID(), Memory: n.budget().Links}
-	if t, ok := n.net.(interface{ CarriesPieces(wire.NodeID) bool }); ok && (n.tcp == nil || n.tcp.Life() != 0) {
+	if t, ok := n.net.(interface{ CarriesPieces(wire.NodeID) bool }); ok {
 		c.CarriesPieces = t.CarriesPieces
 	}
 	links := flow.New(c)

@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/recovery"
@@ -54,7 +55,9 @@ func (n *Node) recover() ([]*paxos.Replica, error) {
 			n.admission.UseSchema(digest)
 			n.noteLeftovers(cores)
 		}
-		n.admission.Started()
+		err = n.admission.Started(slices.ContainsFunc(cores, n.votesAlone))
+	}
+	if err == nil {
 		return cores, nil
 	}
 	for _, c := range cores {
@@ -62,6 +65,13 @@ func (n *Node) recover() ([]*paxos.Replica, error) {
 		c.Close()
 	}
 	return cores, err
+}
+
+// votesAlone reports whether this node may be the only voter of the core's group.
+func (n *Node) votesAlone(core *paxos.Replica) bool {
+	return slices.ContainsFunc(core.Memberships(), func(m wire.Membership) bool {
+		return len(m.Members) == 1 && m.Has(n.c.Node)
+	})
 }
 
 // load opens the log and the node's identity, and creates the groups. It returns their acceptor states, some of them
@@ -93,7 +103,9 @@ func (n *Node) load() ([]*paxos.State, error) {
 	if n.watchesHeadroom() {
 		n.headroom.MakeRoomToStart()
 	}
-	c.Bootstrap, c.Rejoin, c.Quorums, c.spelledQuorums = l.Bootstrap, l.Rejoin, l.Quorums, l.SpelledQuorums
+	c.Bootstrap = l.Bootstrap
+	c.Rejoin = l.Rejoin
+	c.Quorums = l.Quorums
 	if err := n.openAdmission(l.Descriptor, startsAlone); err != nil {
 		return nil, err
 	}

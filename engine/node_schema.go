@@ -82,7 +82,8 @@ func (g *Group) awaitReplay(slot wire.Slot) bool {
 	return true
 }
 
-// noteLeftovers tells the appliers which slots drainTyped had to leave in flight when the node last stopped.
+// noteLeftovers tells the appliers which slots drainTyped had to leave in flight when the node last stopped. A release
+// below feature.SavedAtClose left others too. The stored level tells, because a typed node takes the usual rise.
 func (n *Node) noteLeftovers(cores []*paxos.Replica) {
 	if !n.stoppedCleanly || n.admission.Levels().Level < feature.SavedAtClose {
 		return

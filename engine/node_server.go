@@ -15,7 +15,6 @@ import (
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/adminapi/reconfig"
 	"github.com/paxbench/paxbench/internal/base/budget"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -36,7 +35,7 @@ type Welcome struct {
 	// Founding is the cluster UUID in hexadecimal, or empty if none has been chosen yet.
 	Founding string `json:"founding,omitempty"`
 
-	// Queries reports whether the node accepts Queries frames.
+	// Queries is always true. A client of v0.9.0 sends Queries frames only if it is set.
 	Queries bool `json:"queries,omitempty"`
 
 	// SlowQueries reports whether the group may run queries in the background, and accepts wire.Queries.SkipSlow.
@@ -91,9 +90,7 @@ func (h serverHost) NoteJoiner(j health.Joiner, share bool) {
 		return
 	}
 	for _, peer := range n.view.Peers() {
-		if ok, _ := n.admission.ServesChanges(peer); ok {
-			n.relay.Tell(peer, j.Op(health.JoiningOp))
-		}
+		n.relay.Tell(peer, j.Op(health.JoiningOp))
 	}
 }
 
@@ -203,9 +200,7 @@ func (s servedGroup) Members(history bool) any {
 	if history {
 		newest := s.g.loop.Members().Newest()
 		m["initial"], m["highest"] = s.g.node.admission.InitialMembers(), newest.Last
-		if unused := newest.UnusedAfter(0); len(unused) > 0 || s.g.node.admission.Levels().Level >= feature.UnusedIDs {
-			m["unused"] = append([]wire.IDRange{}, unused...)
-		}
+		m["unused"] = append([]wire.IDRange{}, newest.UnusedAfter(0)...)
 		m["changing"] = changing
 	}
 	return m

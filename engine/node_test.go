@@ -63,7 +63,6 @@ func TestCancelledDoDelaysNoOtherCall(t *testing.T) {
 		c.Net.SetFault(transport.Fault{DelayMin: trip / 2, DelayMax: trip / 2})
 		for i, n := range []*Node{leader, c.Followers(leader)[0]} {
 			g, latency := n.Group(1), time.Duration(i+1)*trip
-			testcluster.Eventually(t, "the level rises", sessionHost{runner{n}, g}.Fences)
 			_, err := g.Do(t.Context(), []byte("a"))
 			c.Must(err)
 			var calls sync.WaitGroup

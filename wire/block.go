@@ -155,23 +155,3 @@ func (it *CommandIter) nextSlow() (cmd []byte, ok bool) {
 	}
 	return rest[w : w+int(n) : w+int(n)], true
 }
-
-// CheckCommands verifies that the block holds exactly Count well-formed commands. It scans the entire block, so client
-// libraries and tests use it but the replication path does not.
-func (b Block) CheckCommands() error {
-	rest := b.b[BlockHeaderSize:]
-	for i := range b.Count() {
-		n, w := binary.Uvarint(rest)
-		if w <= 0 || n > uint64(len(rest)-w) {
-			return fmt.Errorf("%w: command %d of %d overruns its block", ErrFormat, i, b.Count())
-		}
-		if n > CommandBytesMax {
-			return fmt.Errorf("%w: command %d of %d bytes exceeds the limit %d", ErrFormat, i, n, CommandBytesMax)
-		}
-		rest = rest[w+int(n):]
-	}
-	if len(rest) != 0 {
-		return fmt.Errorf("%w: %d bytes after the last command of a block", ErrFormat, len(rest))
-	}
-	return nil
-}

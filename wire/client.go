@@ -10,7 +10,7 @@ const (
 )
 
 // HelloForward is the text of a Hello with which a client asks a node to serve it even if another node leads. It
-// applies to that group's requests on the connection until the next Hello. Older builds ignore it.
+// applies to that group's requests on the connection until the next Hello.
 const HelloForward = "forward"
 
 // Status is the outcome of a request. Every status except StatusOK and StatusUnknown means that this attempt was

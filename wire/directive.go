@@ -73,13 +73,10 @@ func (d Directive) valid() bool {
 	return false
 }
 
-// Append appends the directive's block, in the encoding that a cluster at the given level reads. It panics if d is invalid.
-func (d Directive) Append(dst []byte, level int) []byte {
+// Append appends the directive's block. It panics if d is invalid.
+func (d Directive) Append(dst []byte) []byte {
 	if !d.valid() {
 		panic(fmt.Sprintf("BUG: wire: directive of kind %d with value %d and argument %d", d.Kind, d.Value, d.Arg))
-	}
-	if level < feature.OwnKinds {
-		return d.appendLegacy(dst)
 	}
 	start := len(dst)
 	dst = AppendBlockHeader(dst, 0, Seq(d.Value), Seq(d.Arg), 0, 0)
@@ -89,7 +86,7 @@ func (d Directive) Append(dst []byte, level int) []byte {
 
 // AppendSchema appends the block of a DirectiveSchema. The schema must not exceed BlockBytesMax.
 func AppendSchema(dst []byte, level, version int, schema []byte) []byte {
-	dst = Directive{DirectiveSchema, uint64(version), uint8(level)}.Append(dst, level)
+	dst = Directive{DirectiveSchema, uint64(version), uint8(level)}.Append(dst)
 	le.PutUint32(dst[len(dst)-4:], uint32(len(schema)))
 	return append(dst, schema...)
 }
@@ -118,7 +115,7 @@ func (b Block) Directive() Directive {
 	case kind != 0:
 		return Directive{kind, uint64(b.First()), uint8(b.Acked())}
 	}
-	return b.legacyDirective()
+	return b.oldDirective()
 }
 
 // Founding returns the cluster UUID and the bootstrap stage in a DirectiveUUID. number is 0 for any other block.

@@ -98,10 +98,7 @@
 //	55 InviteCheckAck                 as InviteCheck
 //	56 Clock         0                Unix nanoseconds i64 | asks u8; ballot, slot and chosen 0
 //
-// Kinds 27 to 31 are sent only to a peer that has announced them in the handshake. Older builds do not support them.
-// Over a transport without a handshake, a SnapAck of slot 0 announces kinds 30 and 31. Kinds 48 to 51 are sent from
-// level 3 on. The table in legacy.go shows what takes the place of kinds 48 to 50 below that. Kind 52 is sent only to
-// a peer whose descriptor has the key "speed", kind 53 from level 4 on, and kinds 54 and 55 from level 6 on.
+// Kind 56 is sent from level 7 on.
 //
 // Votes are concatenated in strictly ascending slot order, and lie between the part's first and last slot:
 //
@@ -139,7 +136,7 @@
 // With a fence, two u32 take the place of acked: first - acked, and first - fence.
 //
 // In a Directive, first holds the value and acked the argument. Its session and count are 0, and so is its length unless
-// it holds a schema. Below level 3, k is always 0, and directives are encoded as the table in legacy.go shows.
+// it holds a schema. old_entries.go shows how logs from below level 3 encode directives.
 //
 // # Log records (kinds 64 to 67; and Accept and Learn, verbatim)
 //
@@ -169,12 +166,11 @@
 //	40 Queries      mode u64 | timeout u64 | count u64 | queries: count x (uvarint length | bytes)
 //	41 Answers      as Answer up to the epoch | count u64 | answers: count x (uvarint length | status u8 | bytes)
 //
-// Clients send Queries frames only to nodes whose Welcome contains "queries": true. Older builds do not support them.
-// If it also contains "slow_queries": true, they may set bit 8 of the mode, which is Queries.SkipSlow.
+// If a node's Welcome contains "slow_queries": true, clients may set bit 8 of the mode, which is Queries.SkipSlow.
 //
 // The empty flag means that all results are empty and are omitted. The timeout (the Patience field) is in nanoseconds
 // from the frame's arrival, up to PatienceMax; 0 means no limit. In a Reply with status unknown, the bytes 80 00 stand
-// for a result that was dropped; older builds ignore the results of such a Reply. A Query with the highest request ID
+// for a result that was dropped. A Query with the highest request ID
 // and a timeout of 1 is a Withdrawal, and its body is request u64 | index i32.
 //
 // # Buffers

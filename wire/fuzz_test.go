@@ -196,15 +196,11 @@ func walkBatch(t *testing.T, plain, b Batch) {
 		}
 		blocks++
 		size += len(blk.Bytes())
-		malformed := blk.CheckCommands() != nil
 		bytesSeen := 0
 		for it := blk.Commands(); ; {
 			cmd, ok := it.Next()
 			if !ok {
 				break
-			}
-			if cmd == nil && !malformed {
-				t.Fatal("nil command in a sound block")
 			}
 			commands++
 			bytesSeen += len(cmd)
@@ -223,7 +219,7 @@ func FuzzParseBlock(f *testing.F) {
 		f.Add(v.bytes)
 	}
 	f.Add(AppendSchema(nil, feature.Schemas, 1, []byte("schema")))
-	f.Add(Directive{Kind: DirectiveTime, Value: 1}.Append(nil, feature.OwnKinds))
+	f.Add(Directive{Kind: DirectiveTime, Value: 1}.Append(nil))
 	f.Fuzz(func(t *testing.T, p []byte) {
 		bounded(t, 2*len(p), func() {
 			b, n, err := ParseBlock(p)
@@ -237,7 +233,7 @@ func FuzzParseBlock(f *testing.F) {
 			if b.Fence() != 0 {
 				PutBlockFence(again, b.Fence())
 			} else if p[blockKindAt] != 0 {
-				again = b.Directive().Append(nil, feature.OwnKinds)
+				again = b.Directive().Append(nil)
 				if b.Directive().Kind == DirectiveSchema {
 					again = AppendSchema(nil, int(b.Level()), b.Version(), b.Bytes()[BlockHeaderSize:])[:BlockHeaderSize]
 				}

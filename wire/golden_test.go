@@ -142,7 +142,7 @@ func peerVectors(t testing.TB) []vector {
 		piece.Encode(testCluster)))
 	receipt := Message{Kind: KindReceipt, Group: 1, From: testNode, Slot: 77, Round: 2}
 	vs = append(vs, frameVector("receipt", "Receipt for mark 77, after 2 broken frames", receipt.Encode(testCluster)))
-	for _, c := range legacyMessages {
+	for _, c := range oldMessages {
 		m := c.own
 		m.Group = testGroup
 		m.From = testNode
@@ -167,7 +167,7 @@ func peerVectors(t testing.TB) []vector {
 	PutBatchHeader(schema, BatchBlocks, CompressNone, 1, 0, len(schema)-BatchHeaderSize, len(schema)-BatchHeaderSize)
 	directives.Value = mustBatch(t, schema)
 	vs = append(vs, frameVector("learn-schema", "Learn of the schema of version 2, from level 4 on", directives.Encode(testCluster)))
-	jump := Directive{DirectiveJump, 1 << 41, feature.Renumbering}.Append(make([]byte, BatchHeaderSize), feature.Renumbering)
+	jump := Directive{DirectiveJump, 1 << 41, feature.Renumbering}.Append(make([]byte, BatchHeaderSize))
 	PutBatchHeader(jump, BatchBlocks, CompressNone, 1, 0, BlockHeaderSize, BlockHeaderSize)
 	directives.Value = mustBatch(t, jump)
 	vs = append(vs, frameVector("learn-jump", "Learn of a jump to slot 2^41, from level 7 on", directives.Encode(testCluster)))

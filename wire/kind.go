@@ -59,7 +59,7 @@ const (
 	kindClientEnd
 )
 
-// More frames between replicas, which are sent from level 3 on (see legacy.go).
+// More frames between replicas.
 const (
 	KindInvite Kind = 48 + iota
 	KindDescriptor

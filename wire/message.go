@@ -1,8 +1,6 @@
 package wire
 
-import (
-	"fmt"
-)
+import "fmt"
 
 // MessageSize is the size in bytes of the fixed part that follows the header in every frame between replicas.
 // Accept and Learn frames continue with a batch, Promise frames with votes, SnapChunk frames with file bytes.
@@ -44,8 +42,7 @@ const pieceTail = 16
 //   - Any opens the slots from Slot on to any node's values, at the fast ballot Ballot.
 //   - FastAccepted is Accepted for a fast ballot. The vote in Slot+i is for the batch with tag Tag+i.
 //   - FastChosen is Chosen for a fast ballot. The batch with tag Tag+i was chosen in Slot+i.
-//   - Resign announces that the sender no longer leads at Ballot. Slot is the ID of its successor, or 0. Builds up to
-//     v0.6.0 ignore Slot.
+//   - Resign announces that the sender no longer leads at Ballot. Slot is the ID of its successor, or 0.
 //   - Back announces that the sender has restarted. Round identifies this start. Its bit 63 says that the sender is
 //     recovering. Bit 62 of the answer then says that the answering node does not count toward a recovery quorum.
 //   - Seen answers Back and echoes Round. Ballot and Slot are the highest promise and the highest voted slot that the

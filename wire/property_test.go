@@ -80,9 +80,6 @@ func TestBlockRoundTrip(t *testing.T) {
 		if err != nil || n != len(enc) || !bytes.Equal(b.Bytes(), enc) || b.Count() != len(commands) {
 			t.Fatalf("%d of %d bytes, %d of %d commands, %v", n, len(enc), b.Count(), len(commands), err)
 		}
-		if err := b.CheckCommands(); err != nil {
-			t.Fatal(err)
-		}
 		it := b.Commands()
 		for i, want := range commands {
 			if got, ok := it.Next(); !ok || got == nil || !bytes.Equal(got, want) {

@@ -124,7 +124,7 @@ func (it *AnswerIter) Next() (s Status, answer []byte, ok bool) {
 }
 
 // Withdrawal tells a node that a client no longer waits for a query, so that the node need not run it. It may precede
-// the query, and has no response. It is sent as a Query that an older build refuses as expired.
+// the query, and has no response. It is sent as a Query that has expired.
 type Withdrawal struct {
 	Request uint64 // the ID of the Query or Queries frame, which the client must never reuse on the connection
 	Index   int32  // the position of the query in that frame, or -1 for all

@@ -374,8 +374,8 @@ func TestCommandLengths(t *testing.T) {
 	}
 	p := block(1, 1, 1, commands...)
 	b, n, err := ParseBlock(p)
-	if err != nil || n != len(p) || b.CheckCommands() != nil {
-		t.Fatalf("%d of %d bytes, %v, %v", n, len(p), err, b.CheckCommands())
+	if err != nil || n != len(p) {
+		t.Fatalf("%d of %d bytes, %v", n, len(p), err)
 	}
 	it := b.Commands()
 	for i, want := range commands {
@@ -403,9 +403,6 @@ func TestMalformedCommands(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if b.CheckCommands() == nil {
-			t.Errorf("%x is taken for four commands", body)
-		}
 		n, broken := 0, false
 		for it := b.Commands(); ; n++ {
 			cmd, ok := it.Next()
@@ -420,18 +417,6 @@ func TestMalformedCommands(t *testing.T) {
 		if n != 4 || !broken {
 			t.Errorf("%x: %d commands, broken %v", body, n, broken)
 		}
-	}
-	trailing := append(AppendBlockHeader(nil, 1, 1, 1, 1, 3), 1, 'a', 'b')
-	if b, _, err := ParseBlock(trailing); err != nil || b.CheckCommands() == nil {
-		t.Errorf("bytes after the last command: %v", err)
-	}
-	long := block(1, 1, 1, make([]byte, CommandBytesMax))
-	if b, _, err := ParseBlock(long); err != nil || b.CheckCommands() != nil {
-		t.Errorf("the longest command: %v", err)
-	}
-	long = block(1, 1, 1, make([]byte, CommandBytesMax+1))
-	if b, _, err := ParseBlock(long); err != nil || b.CheckCommands() == nil {
-		t.Errorf("one byte more than the longest command: %v", err)
 	}
 }
 

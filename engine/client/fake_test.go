@@ -354,9 +354,6 @@ func (c *fakeCluster) decide(n *fakeNode, kind wire.Kind, blk wire.Block) action
 
 func (h *fakeHandler) propose(f *wire.Buffer) {
 	request, maxWait, blk, err := wire.DecodePropose(f.Bytes())
-	if err == nil {
-		err = blk.CheckCommands()
-	}
 	if err != nil {
 		h.n.c.t.Error(err)
 		return

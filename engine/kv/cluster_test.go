@@ -58,7 +58,7 @@ func TestLevelOnDisk(t *testing.T) {
 	c := enginetest.New(t, 1, func(c *engine.Config) {
 		c.NewStateMachine = func(wire.GroupID) engine.StateMachine { return diskkv.New() }
 	})
-	if err := c.Node(1).Group(1).ProposeBlock(wire.GetCopy(wire.AppendLevel(nil, 1)), nil); !errors.Is(err, engine.ErrInvalid) {
+	if err := c.Node(1).Group(1).ProposeBlock(wire.GetCopy(wire.Directive{Kind: wire.DirectiveLevels, Arg: 1}.Append(nil)), nil); !errors.Is(err, engine.ErrInvalid) {
 		t.Errorf("a client's level block: %v", err)
 	}
 	c.Do(kv.AppendPutIf(nil, []byte("k"), nil, kv.PutOptions{TTL: time.Second}))

@@ -389,7 +389,7 @@ type ClientConfig struct {
 	// TLS, if set, encrypts the connection and presents a certificate that determines what this client may do (see
 	// package certs). The node must present a node certificate from a trusted authority.
 	TLS *tls.Config
-	// AsNode says that TLS has a node's certificate, which then gives the role certs.Read. Older builds refuse that.
+	// AsNode says that TLS has a node's certificate, which then gives the role certs.Read.
 	AsNode bool
 	// Dialer, if set, resolves the address and opens the connection. The default is a TCP connection.
 	Dialer Dialer

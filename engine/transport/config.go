@@ -39,11 +39,11 @@ type Config struct {
 	PeerGone func(wire.NodeID)
 	// Standing returns this node's identity, which the transport sends to a peer during the handshake. The second
 	// argument is the identity that the peer sent, or zero if the peer has not sent one yet. The transport fills in the
-	// run ID (Standing.Life) itself. If this function is nil, the nodes exchange no identities.
+	// run ID (Standing.Life) itself. If this function is nil, the identity has only a run ID, and
+	// the transport neither verifies nor admits peers.
 	Standing func(peer wire.NodeID, asker Standing) Standing
 	// Admit accepts or rejects a peer based on its node identity, before any frame is exchanged with it. Use Refuse to
-	// create an error with a specific reason. s is zero if the peer's build has no identity handshake. Admit may be
-	// called concurrently.
+	// create an error with a specific reason. Admit may be called concurrently.
 	Admit func(peer wire.NodeID, s Standing) error
 	// TLS, if set, encrypts every connection and requires both sides to present a certificate from the cluster's
 	// authority (see package certs). Its Certificates, RootCAs and ClientCAs are used. If its GetConfigForClient is

@@ -38,9 +38,6 @@ func (c *counters) stats() Stats {
 	for i := range s.Rejected {
 		s.Rejected[i] = c.rejected[i].Load()
 	}
-	for i := range s.rejectedLater {
-		s.rejectedLater[i] = c.rejected[len(s.Rejected)+i].Load()
-	}
 	return s
 }
 

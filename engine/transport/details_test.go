@@ -2,16 +2,16 @@ package transport
 
 import (
 	"bytes"
+	"io"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 
 	"github.com/paxbench/paxbench/wire"
 )
 
-// TestDetails checks that two nodes receive each other's Details, and that a node that has none can still connect. Such
-// a node stands for an older build. It must not be sent any Details, because it would mistake them for frames.
+// TestDetails checks that two nodes receive each other's Details, and that a node that has none can still connect. It
+// must not be sent any Details, because it would mistake them for frames.
 func TestDetails(t *testing.T) {
 	for _, second := range []Details{Details("").With("key", "b c"), ""} {
 		own := map[wire.NodeID]Details{1: Details("").With("other", "x").With("key", "a"), 2: second}
@@ -40,23 +40,15 @@ func TestDetails(t *testing.T) {
 	}
 }
 
-// TestServesFollowers checks that a peer counts as supporting the newer frames only if its handshake announces them.
-func TestServesFollowers(t *testing.T) {
-	for _, current := range []bool{true, false} {
-		a, _, _, inB := pair(t, func(c *Config) {
-			if current || c.Self == 1 {
-				c.Standing = func(wire.NodeID, Standing) Standing { return Standing{} }
-				c.Admit = func(wire.NodeID, Standing) error { return nil }
-			}
-		})
-		a.Send(2, newFrame(1, 100, 7))
-		inB.next(t)
-		if ok, known := a.ServesFollowers(2); ok != current || !known {
-			t.Errorf("a peer with the current build: %v; got %v, known %v", current, ok, known)
-		}
-		if ok, known := a.ServesFollowers(9); ok || known {
-			t.Errorf("an unknown node: got %v, known %v", ok, known)
-		}
+// TestCapabilitiesAreSent checks the flags without which a follower of v0.9.0 would refuse writes while this node leads.
+func TestCapabilitiesAreSent(t *testing.T) {
+	n, _ := hostileNode(t, Config{})
+	answer := make([]byte, identitySize)
+	if _, err := io.ReadFull(dialRaw(t, n, string(introduction(testCluster, 2, 1))), answer); err != nil {
+		t.Fatal(err)
+	}
+	if highest := answer[30]; highest&0x60 != 0x60 {
+		t.Errorf("the answer %x lacks bit 29 or bit 30 of the flags", answer)
 	}
 }
 
@@ -71,27 +63,4 @@ func TestBadDetails(t *testing.T) {
 			t.Errorf("accepted %.40q", d)
 		}
 	}
-}
-
-// A peer that refuses this node's build after the handshake is not a build without one. If the dialer tried the older
-// introduction, its engine would take the peer for the outdated one.
-func TestRefusedVersionIsNoOlderPeer(t *testing.T) {
-	var refusals atomic.Int64
-	listeners, peers := bind(t, 2)
-	for i, listener := range listeners {
-		c := Config{Self: wire.NodeID(i + 1), Listener: listener, Peers: peers}
-		c.Standing = func(wire.NodeID, Standing) Standing { return Standing{} }
-		c.Admit = func(peer wire.NodeID, s Standing) error {
-			if !s.Tells() {
-				t.Errorf("node %d is taken for a build without the handshake", peer)
-			}
-			if peer == 2 {
-				return nil
-			}
-			refusals.Add(1)
-			return Refuse(RejectVersion, "too old")
-		}
-		serve(t, open(t, c))
-	}
-	eventually(t, "node 1 has been refused several times", func() bool { return refusals.Load() >= 6 })
 }

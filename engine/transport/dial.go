@@ -173,20 +173,8 @@ func (r *route) resolve(ctx context.Context, lookup dns.Lookup, addr string, old
 	return ends, err
 }
 
-// dialEnd connects to one resolved ip:port of addr and runs the handshake. If the peer rejects the handshake's version,
-// dialEnd redials with the older version.
+// dialEnd connects to one resolved ip:port of addr and runs the handshake.
 func (l *link) dialEnd(r *route, addr, end string) (*peerOut, error) {
-	c, err := l.dialAs(r, addr, end, false)
-	if legacy(err) && l.t.c.Standing != nil {
-		if c, err = l.dialAs(r, addr, end, true); err == nil {
-			l.runID.Store(legacyRunID)
-		}
-	}
-	return c, err
-}
-
-// dialAs connects and runs the handshake. If legacy is true, it uses version 2, which has no identity handshake.
-func (l *link) dialAs(r *route, addr, end string, legacy bool) (*peerOut, error) {
 	timeout := r.timeout(&l.t.c)
 	ctx, cancel := await.WithIdleTimeout(r.ctx, timeout)
 	defer cancel()
@@ -202,7 +190,7 @@ func (l *link) dialAs(r *route, addr, end string, legacy bool) (*peerOut, error)
 	raw.SetReadDeadline(time.Now().Add(timeout))
 	c := &peerOut{link: l, addr: addr, raw: raw}
 	c.out = output{raw: raw, socket: socketOf(raw), timeout: l.t.c.WriteTimeout}
-	if err := c.handshake(legacy); err != nil {
+	if err := c.handshake(); err != nil {
 		raw.Close()
 		if isTimeout(err) {
 			err = fmt.Errorf("transport: handshake: no answer: %w", context.DeadlineExceeded)

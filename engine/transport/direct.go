@@ -89,7 +89,6 @@ func (l *link) wrote(frames []*wire.Buffer, bytes int) {
 	for _, f := range frames {
 		f.Release()
 	}
-	l.writes.Add(1)
 	l.t.count.framesSent.Add(uint64(len(frames)))
 	l.t.count.bytesSent.Add(uint64(bytes))
 }

@@ -24,7 +24,7 @@ func (c deadConn) SetReadDeadline(time.Time) error { return nil }
 // FuzzOpening checks that readOpening never panics, never accepts an unknown node as a peer, and never reads past the
 // introduction.
 func FuzzOpening(f *testing.F) {
-	good := appendIntroduction(nil, testCluster, 2, 1)
+	good := introduction(testCluster, 2, 1)
 	f.Add(good)
 	f.Add(edited(good, 8, 2))
 	f.Add(edited(good, 11, 0))
@@ -42,8 +42,8 @@ func FuzzOpening(f *testing.F) {
 			return
 		}
 		if o.peer {
-			if want := appendIntroduction(nil, testCluster, o.from, 1); !bytes.HasPrefix(p, want) ||
-				o.from != 2 && o.from != 3 {
+			known := o.from == 2 || o.from == 3 || o.purpose == purposeAsk
+			if names := appendNames(nil, testCluster, o.from, 1); !known || !bytes.Equal(p[handshakeSize:namesSize], names) {
 				t.Fatalf("took %q for node %d", p, o.from)
 			}
 		} else if !bytes.HasPrefix(p, []byte(wire.ClientPreamble)) {

@@ -155,3 +155,14 @@ func pair(tb testing.TB, adjust func(*Config)) (a, b *TCP, inA, inB inbox) {
 	eventually(tb, "both connected", func() bool { return a.Stats().Connects > 0 && b.Stats().Connects > 0 })
 	return a, b, inA, inB
 }
+
+// introduction returns the first bytes that a peer sends.
+func introduction(c wire.ClusterID, from, to wire.NodeID) []byte {
+	return appendIdentity(nil, purposeConnect, c, from, to, Standing{Life: 1})
+}
+
+// acceptance returns the bytes with which node 2 accepts node 1.
+func acceptance() []byte {
+	answer := handshakeBytes()
+	return append(appendIdentity(nil, purposeAnswer, testCluster, 2, 1, Standing{Life: 2}), answer[:]...)
+}

@@ -40,9 +40,9 @@ func ended(tb testing.TB, c net.Conn) []byte {
 // TestGarbageOnThePort checks that a connection from anything but a valid peer or client is counted under the right
 // reason and closed, and has no other effect.
 func TestGarbageOnThePort(t *testing.T) {
-	damaged := appendIntroduction(nil, testCluster, 2, 1)
+	damaged := introduction(testCluster, 2, 1)
 	damaged[20] ^= 1
-	other := appendIntroduction(nil, testCluster, 2, 1)
+	other := introduction(testCluster, 2, 1)
 	other[8] = 77
 	for name, c := range map[string]struct {
 		first string
@@ -53,13 +53,14 @@ func TestGarbageOnThePort(t *testing.T) {
 		"noise":              {"\xff\x00\xfe\x01\x02\x03\x04\x05\x06", RejectGarbage},
 		"a few bytes":        {"PAX", RejectGarbage},
 		"silence":            {"", RejectSilent},
-		"half introduction":  {string(appendIntroduction(nil, testCluster, 2, 1)[:20]), RejectGarbage},
+		"half introduction":  {string(introduction(testCluster, 2, 1)[:20]), RejectGarbage},
 		"damaged":            {string(damaged), RejectGarbage},
 		"another version":    {string(other), RejectVersion},
-		"another cluster":    {string(appendIntroduction(nil, 7, 2, 1)), RejectCluster},
-		"unknown node":       {string(appendIntroduction(nil, testCluster, 9, 1)), RejectNode},
-		"this node's own id": {string(appendIntroduction(nil, testCluster, 1, 1)), RejectNode},
-		"for another node":   {string(appendIntroduction(nil, testCluster, 2, 3)), RejectNode},
+		"v0.1.0":             {string(edited(other, 8, 2)[:35]), RejectVersion},
+		"another cluster":    {string(introduction(7, 2, 1)), RejectCluster},
+		"unknown node":       {string(introduction(testCluster, 9, 1)), RejectNode},
+		"this node's own id": {string(introduction(testCluster, 1, 1)), RejectNode},
+		"for another node":   {string(introduction(testCluster, 2, 3)), RejectNode},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -80,7 +81,7 @@ func TestGarbageOnThePort(t *testing.T) {
 
 // peerStream returns the bytes that peer 2 would send: its introduction, and one message with the given frames.
 func peerStream(frames ...[]byte) []byte {
-	p := appendIntroduction(nil, testCluster, 2, 1)
+	p := introduction(testCluster, 2, 1)
 	p = append(p, 0, 0, 0, 0) // fastrpc's request ID; 0 means that no response is expected
 	p = binary.LittleEndian.AppendUint32(p, uint32(len(frames)))
 	return append(p, bytes.Join(frames, nil)...)
@@ -214,7 +215,7 @@ func TestSlowloris(t *testing.T) {
 	wait.Go(func() { drip(peer, stream[100:]) })
 	wait.Go(func() { drip(client, copyOf(query(testCluster, 1, 1000))) })
 
-	idlePeer := dialRaw(t, n, string(edited(appendIntroduction(nil, testCluster, 3, 1), 0)))
+	idlePeer := dialRaw(t, n, string(edited(introduction(testCluster, 3, 1), 0)))
 	idleClient := dialBox(t, n.Addr().String(), ClientConfig{})
 	idleClient.conn.Send(query(testCluster, 7, 0))
 	idleClient.next(t)
@@ -274,7 +275,7 @@ func TestIdleFloodDoesNotHurtPeers(t *testing.T) {
 func TestPeerThatAsksForAResponse(t *testing.T) {
 	n, in := hostileNode(t, Config{})
 	stream := peerStream(copyOf(newFrame(2, 16, 4)))
-	stream[introductionSize] = 1
+	stream[identitySize] = 1
 	raw := dialRaw(t, n, string(stream))
 	in.next(t)
 	ended(t, raw)

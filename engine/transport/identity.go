@@ -27,35 +27,34 @@ func Refuse(why Reject, format string, args ...any) error {
 	return &rejection{why, fmt.Errorf(format, args...)}
 }
 
-// legacyRunID is the placeholder run ID of a peer whose build has no identity handshake.
-const legacyRunID = ^uint64(0)
+// RefuseOldBuild returns the error that rejects a peer whose build is older than the last release.
+func RefuseOldBuild(peer wire.NodeID) error {
+	return Refuse(RejectVersion, "node %d runs a build before v0.9.0, which cannot run beside this one: stop all nodes and "+
+		"upgrade them together, or go back and upgrade to v0.9.0 first; if the others are upgraded already, upgrade that node",
+		peer)
+}
 
 // identity returns the identity that this node sends to a peer.
-func (t *TCP) identity(peer wire.NodeID, asker Standing) Standing {
-	s := t.c.Standing(peer, asker)
-	s.Life, s.Flags = t.runID, s.Flags|features
+func (t *TCP) identity(peer wire.NodeID, asker Standing) (s Standing) {
+	if t.c.Standing != nil {
+		s = t.c.Standing(peer, asker)
+	}
+	s.Life = t.runID
+	s.Flags |= capabilities
 	return s
 }
 
 // checkPeer answers a peer's introduction and decides whether to accept the connection.
 func (t *TCP) checkPeer(raw net.Conn, o *opening) error {
-	if t.c.Standing == nil {
-		if o.identity.Tells() {
-			return Refuse(RejectVersion, "peer speaks version %d, this node %d", newIntroduction, oldIntroduction)
-		}
-		return nil
-	}
 	if o.purpose == purposeAnswer {
 		return Refuse(RejectGarbage, "the connection started with an answer instead of an introduction")
 	}
-	if o.identity.Tells() {
-		if err := t.answer(raw, o); err != nil || o.purpose == purposeAsk {
-			return err
-		}
+	if err := t.answer(raw, o); err != nil || o.purpose == purposeAsk || t.c.Standing == nil {
+		return err
 	}
 	// Verify the process before calling Admit. Otherwise the engine could record the identity of a second process that
 	// uses the peer's ID, such as one started on a copy of the peer's data directory.
-	if err := t.verifyRunID(o.from, o.identity); err != nil {
+	if err := t.verifyRunID(o.from, o.identity.Life); err != nil {
 		return err
 	}
 	return t.c.Admit(o.from, o.identity)
@@ -87,22 +86,15 @@ func (t *TCP) answer(raw net.Conn, o *opening) error {
 // verifyRunID rejects a process that claims to be the given peer, unless the same process answers at that peer's
 // address. A node that is not in the list of peers (see Config.Strangers) has no known address to check. Such a node is
 // accepted, because its messages cannot decide anything in Paxos.
-func (t *TCP) verifyRunID(id wire.NodeID, s Standing) error {
+func (t *TCP) verifyRunID(id wire.NodeID, runID uint64) error {
 	l := t.link(id)
-	runID := s.Life
-	if !s.Tells() {
-		runID = legacyRunID
-	}
 	if l == nil || l.runID.Load() == runID {
 		return nil
 	}
 	ctx, cancel := await.WithIdleTimeout(t.ctx, l.route.Load().timeout(&t.c))
 	defer cancel()
 	there, err := t.Ask(ctx, id)
-	switch {
-	case legacy(err):
-		there.Life = legacyRunID
-	case err != nil:
+	if err != nil {
 		return Refuse(RejectUnconfirmed,
 			"a process claims to be node %d, but that node does not answer at its address %s: "+
 				"if it has moved, tell the cluster (paxbench members move %[1]d=host:port): %[3]w",
@@ -117,8 +109,7 @@ func (t *TCP) verifyRunID(id wire.NodeID, s Standing) error {
 	return nil
 }
 
-// Ask fetches the identity of the process that answers at the given peer's address. If that process runs an older build
-// without the identity handshake, Ask returns a *DeniedError with RejectVersion.
+// Ask fetches the identity of the process that answers at the given peer's address.
 func (t *TCP) Ask(ctx context.Context, id wire.NodeID) (s Standing, err error) {
 	l := t.link(id)
 	if l == nil || t.c.Standing == nil {
@@ -134,7 +125,7 @@ func (t *TCP) Ask(ctx context.Context, id wire.NodeID) (s Standing, err error) {
 		if ends, err = r.resolve(ctx, t.c.lookup, addr, true); err != nil {
 			continue
 		}
-		if s, err = t.askEach(ctx, id, ends); err == nil || legacy(err) {
+		if s, err = t.askEach(ctx, id, ends); err == nil {
 			return s, err
 		}
 	}
@@ -153,22 +144,11 @@ func (t *TCP) AskAt(ctx context.Context, id wire.NodeID, addr string) (Standing,
 	return t.askEach(ctx, id, ends)
 }
 
-// verdictError is a refusal at the end of a handshake, so the peer has understood the introduction.
-type verdictError struct{ error }
-
-func (e verdictError) Unwrap() error { return e.error }
-
-// legacy reports whether an error from Ask or from dialing means that the peer's build has no identity handshake.
-func legacy(err error) bool {
-	var refusal *DeniedError
-	return errors.As(err, &refusal) && refusal.Reason == RejectVersion && !errors.As(err, new(verdictError))
-}
-
 // askEach tries the resolved addresses in order, and returns the identity from the first one at which the given peer
 // answers.
 func (t *TCP) askEach(ctx context.Context, id wire.NodeID, ends []string) (s Standing, err error) {
 	for _, end := range ends {
-		if s, err = t.askAt(ctx, id, end); err == nil || legacy(err) {
+		if s, err = t.askAt(ctx, id, end); err == nil {
 			break
 		}
 	}
@@ -211,19 +191,9 @@ func (t *TCP) Part(id wire.NodeID) {
 // three in verifyRunID.
 const verdictSteps = 4
 
-// introduce sends this node's half of the handshake, reads the peer's identity, and calls Config.Admit. If legacy is
-// set, it uses the older handshake, which carries no identities.
-func (c *peerOut) introduce(legacy bool) error {
+// introduce sends this node's half of the handshake, reads the peer's identity, and calls Config.Admit.
+func (c *peerOut) introduce() error {
 	l, t := c.link, c.link.t
-	if t.c.Standing == nil || legacy {
-		l.features.Store(uint32(featuresKnown))
-		if t.c.Admit != nil {
-			if err := t.c.Admit(l.to, Standing{}); err != nil {
-				return err
-			}
-		}
-		return c.out.writeFlat(appendIntroduction(nil, t.c.Cluster, t.c.Self, l.to))
-	}
 	own := t.identity(l.to, Standing{})
 	if err := c.out.writeFlat(appendIdentity(nil, purposeConnect, t.c.Cluster, t.c.Self, l.to, own)); err != nil {
 		return err
@@ -239,17 +209,8 @@ func (c *peerOut) introduce(legacy bool) error {
 	}
 	c.raw.SetReadDeadline(time.Now().Add(verdictSteps * l.route.Load().timeout(&t.c)))
 	l.runID.Store(s.Life)
-	l.features.Store(uint32(featuresKnown | o.features))
-	return t.c.Admit(l.to, s)
-}
-
-// ServesFollowers reports whether a peer's build supports the frames ReadIndex and Forward, according to the latest
-// handshake. known is false if there has been none.
-func (t *TCP) ServesFollowers(id wire.NodeID) (ok, known bool) {
-	l := t.link(id)
-	if l == nil {
-		return false, false
+	if t.c.Standing == nil {
+		return nil
 	}
-	f := Flags(l.features.Load())
-	return f&servesFollowers != 0, f != 0
+	return t.c.Admit(l.to, s)
 }

@@ -19,43 +19,34 @@ import (
 // A node that uses its own certificate to read like a client sends "PAXREAD1" instead; see ClientConfig.AsNode.
 //
 // A peer sends an introduction, which names the cluster, the sender and the intended receiver. This lets the receiver
-// reject a wrong cluster, an unknown node or an outdated address before fastrpc sees the connection. In version 2, the
-// introduction starts with fastrpc's handshake:
-//
-//	0 "PAXPEER1" | 8 version u8 = 2 | 9 compression u8 = 1 (none) | 10 TLS u8 = 0             (fastrpc)
-//	11 cluster u64 | 19 from u32 | 23 to u32 | 27 zero u32 | 31 CRC32C u32 over bytes 0 to 30  (ours)
-//
-// The receiver answers either with a denial (see deny), or with the same first 11 bytes, written by fastrpc. It sends
-// nothing after that.
-//
-// In version 3, the two sides also exchange their node identities (Standing). The introduction and the immediate answer
-// have the same layout:
+// reject a wrong cluster, an unknown node or an outdated address before fastrpc sees the connection. It also has the sender's
+// node identity (Standing). The introduction and the immediate answer have the same layout:
 //
 //	0 "PAXPEER1" | 8 version u8 = 3 | 9 purpose u8 | 10 zero u8 | 11 cluster u64 | 19 from u32 | 23 to u32
 //	27 flags u32 | 31 cluster UUID u64 | 39 directory u64 | 47 starts u64 | 55 run ID u64 |
 //	63 CRC32C u32 over bytes 0 to 62
 //
-// As in version 2, fastrpc's 11 bytes or a denial follow the answer. A node that knows only version 2 rejects version
-// 3, and the sender then redials with version 2.
-//
-// Version 3 is extensible. A node ignores flags that it does not know. Bit 30 announces the frames ReadIndex,
-// ReadIndexAck and Forward, and bit 29 the frames Piece and Receipt. A sender that has Details sets flag bit 31. If
-// the receiver has Details too, it sets the same bit and appends them to its answer. A sender that wants to send frames
-// then replies with its own:
+// A node ignores flags that it does not know. A sender that has Details sets flag bit 31. If the receiver has Details
+// too, it sets the same bit and appends them to its answer. A sender that wants to send frames then replies with its
+// own:
 //
 //	0 length u32 | 4 text | CRC32C u32 over the length and the text
+//
+// The receiver ends the handshake either with a denial (see deny), or with fastrpc's handshake:
+//
+//	0 "PAXPEER1" | 8 version u8 = 2 | 9 compression u8 = 1 (none) | 10 TLS u8 = 0
 const (
 	readerPreamble = "PAXREAD1"
 
-	handshakeSize    = 11
-	introductionSize = 35
-	identitySize     = 67
+	handshakeSize = 11
+	namesSize     = 27 // the part of an introduction that all its versions share
+	identitySize  = 67
 
-	oldIntroduction = 2
-	newIntroduction = 3
+	fastrpcVersion      = 2
+	introductionVersion = 3
 )
 
-// The values of the purpose field in a version 3 handshake.
+// The values of the purpose field.
 const (
 	purposeConnect byte = 1 + iota // the sender wants to send frames
 	purposeAsk                     // the sender only wants the receiver's identity
@@ -68,9 +59,9 @@ type Standing struct {
 	Founding  uint64 // the cluster UUID, or 0 if it is not known yet
 	Directory uint64 // random ID chosen when the data directory was created
 	Starts    uint64 // number of times a node has started on this directory
-	Life      uint64 // run ID, random for each process; 0 if the peer's build sends no identity
+	Life      uint64 // run ID, random for each process
 	Flags     Flags
-	Details   Details // empty unless both nodes' builds support Details
+	Details   Details // empty unless both nodes have Details
 }
 
 // Flags describe the state of a node in the identity handshake. The flags Judges, Forgotten and Older are set only by
@@ -87,38 +78,23 @@ const (
 	// Witness means that the node has no data (see Empty) but knows that other nodes do, and that none of those nodes
 	// has seen it with a different data directory.
 	Witness
-	Judges       // the answering node has compared the connecting node's identity with its records
-	Forgotten    // the connecting node was seen before with a different data directory
-	Older        // the connecting node's data directory is an outdated copy: its start count is too low
-	ReadReplicas // the node's build supports configurations with read replicas
+	Judges    // the answering node has compared the connecting node's identity with its records
+	Forgotten // the connecting node was seen before with a different data directory
+	Older     // the connecting node's data directory is an outdated copy: its start count is too low
+	// Bit 8 and the bits from 20 on belong to the engine and the transport.
 )
 
-// The transport itself sets the flags that announce frames which older builds don't support. They never appear
-// in Standing.Flags.
-const (
-	servesFollowers Flags = 1 << 30 // see TCP.ServesFollowers
-	joinsPieces     Flags = 1 << 29 // see TCP.CarriesPieces
-	features              = servesFollowers | joinsPieces
-	featuresKnown   Flags = 1 // set in link.features, and never sent
-)
+// capabilities announces the frames ReadIndex, ReadIndexAck and Forward with bit 30, and Piece and Receipt with bit 29. This
+// build assumes them of every peer, but v0.9.0 still asks. They never appear in Standing.Flags.
+const capabilities Flags = 1<<30 | 1<<29
 
-// Tells reports whether the peer sent an identity. Older builds don't.
+// Tells reports whether s is an identity that a peer has sent, and not the zero value.
 func (s Standing) Tells() bool { return s.Life != 0 }
 
 func handshakeBytes() (h [handshakeSize]byte) {
 	copy(h[:], wire.PeerPreamble)
-	h[8], h[9], h[10] = oldIntroduction, 1, 0
+	h[8], h[9], h[10] = fastrpcVersion, 1, 0
 	return h
-}
-
-// appendIntroduction appends a version 2 introduction.
-func appendIntroduction(dst []byte, c wire.ClusterID, from, to wire.NodeID) []byte {
-	start := len(dst)
-	h := handshakeBytes()
-	dst = append(dst, h[:]...)
-	dst = appendNames(dst, c, from, to)
-	dst = binary.LittleEndian.AppendUint32(dst, 0)
-	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[start:], wire.Castagnoli))
 }
 
 func appendNames(dst []byte, c wire.ClusterID, from, to wire.NodeID) []byte {
@@ -127,11 +103,11 @@ func appendNames(dst []byte, c wire.ClusterID, from, to wire.NodeID) []byte {
 	return binary.LittleEndian.AppendUint32(dst, uint32(to))
 }
 
-// appendIdentity appends a version 3 introduction or answer. If s has Details, it sets the flag that announces them,
+// appendIdentity appends an introduction or an answer. If s has Details, it sets the flag that announces them,
 // but the caller must send them separately.
 func appendIdentity(dst []byte, purpose byte, c wire.ClusterID, from, to wire.NodeID, s Standing) []byte {
 	start := len(dst)
-	dst = append(append(dst, wire.PeerPreamble...), newIntroduction, purpose, 0)
+	dst = append(append(dst, wire.PeerPreamble...), introductionVersion, purpose, 0)
 	dst = appendNames(dst, c, from, to)
 	if s.Details != "" {
 		s.Flags |= detailed
@@ -152,8 +128,7 @@ type opening struct {
 	to       wire.NodeID
 	cluster  wire.ClusterID
 	identity Standing
-	detailed bool  // the peer has Details
-	features Flags // the flags that announce frames
+	detailed bool // the peer has Details
 }
 
 // readOpening reads and validates the first bytes of a connection. It calls known() to decide whether a node may
@@ -191,52 +166,40 @@ func readOpening(r io.Reader, c wire.ClusterID, self wire.NodeID, known func(wir
 	return o, nil
 }
 
-// readPeer reads and decodes an introduction of either version. The caller has already read p[:have].
-func readPeer(r io.Reader, p *[identitySize]byte, have int) (o opening, err error) {
-	damaged := &rejection{RejectGarbage, errors.New("damaged introduction")}
-	if have < introductionSize {
-		if _, err := io.ReadFull(r, p[have:introductionSize]); err != nil {
-			return o, &rejection{RejectGarbage, fmt.Errorf("introduction cut short: %w", err)}
-		}
+// readPeer reads and decodes an introduction. The caller has already read p[:have].
+func readPeer(r io.Reader, p *[identitySize]byte, have int) (opening, error) {
+	if _, err := io.ReadFull(r, p[have:namesSize]); err != nil {
+		return opening{}, &rejection{RejectGarbage, fmt.Errorf("introduction cut short: %w", err)}
 	}
-	o = opening{
-		peer: true, purpose: purposeConnect, cluster: wire.ClusterID(binary.LittleEndian.Uint64(p[11:])),
-		from: wire.NodeID(binary.LittleEndian.Uint32(p[19:])), to: wire.NodeID(binary.LittleEndian.Uint32(p[23:])),
+	le := binary.LittleEndian
+	o := opening{
+		peer: true, purpose: p[9], cluster: wire.ClusterID(le.Uint64(p[11:])),
+		from: wire.NodeID(le.Uint32(p[19:])), to: wire.NodeID(le.Uint32(p[23:])),
 	}
-	switch p[8] {
-	case oldIntroduction:
-		if binary.LittleEndian.Uint32(p[31:]) != crc32.Checksum(p[:31], wire.Castagnoli) || p[9] != 1 || p[10] != 0 ||
-			binary.LittleEndian.Uint32(p[27:]) != 0 {
-			return o, damaged
-		}
-	case newIntroduction:
-		if _, err := io.ReadFull(r, p[introductionSize:]); err != nil {
-			return o, &rejection{RejectGarbage, fmt.Errorf("introduction cut short: %w", err)}
-		}
-		if binary.LittleEndian.Uint32(p[63:]) != crc32.Checksum(p[:63], wire.Castagnoli) || p[9] < purposeConnect ||
-			p[9] > purposeAnswer || p[10] != 0 {
-			return o, damaged
-		}
-		o.purpose = p[9]
-		o.identity = Standing{
-			Flags: Flags(binary.LittleEndian.Uint32(p[27:])), Founding: binary.LittleEndian.Uint64(p[31:]),
-			Directory: binary.LittleEndian.Uint64(p[39:]),
-			Starts:    binary.LittleEndian.Uint64(p[47:]), Life: binary.LittleEndian.Uint64(p[55:]),
-		}
-		o.detailed = o.identity.Flags&detailed != 0
-		o.features = o.identity.Flags & features
-		o.identity.Flags &^= detailed | o.features
-		if o.identity.Life == 0 {
-			return o, damaged
-		}
-	default:
-		return o, &rejection{RejectVersion, fmt.Errorf("peer speaks version %d, this build %d and %d", p[8],
-			oldIntroduction, newIntroduction)}
+	switch version := p[8]; {
+	case version < introductionVersion:
+		return o, RefuseOldBuild(o.from)
+	case version > introductionVersion:
+		return o, &rejection{RejectVersion, fmt.Errorf("peer speaks version %d, this build %d", version, introductionVersion)}
+	}
+	if _, err := io.ReadFull(r, p[namesSize:]); err != nil {
+		return o, &rejection{RejectGarbage, fmt.Errorf("introduction cut short: %w", err)}
+	}
+	flags := Flags(le.Uint32(p[27:]))
+	o.detailed = flags&detailed != 0
+	o.identity = Standing{
+		Flags: flags &^ (detailed | capabilities), Founding: le.Uint64(p[31:]), Directory: le.Uint64(p[39:]),
+		Starts: le.Uint64(p[47:]), Life: le.Uint64(p[55:]),
+	}
+	intact := le.Uint32(p[63:]) == crc32.Checksum(p[:63], wire.Castagnoli)
+	validPurpose := o.purpose >= purposeConnect && o.purpose <= purposeAnswer && p[10] == 0
+	if !intact || !validPurpose || !o.identity.Tells() {
+		return o, &rejection{RejectGarbage, errors.New("damaged introduction")}
 	}
 	return o, nil
 }
 
-// readAnswer reads the answer to a version 3 introduction, and checks that it comes from the expected node.
+// readAnswer reads the answer to an introduction, and checks that it comes from the expected node.
 func readAnswer(r io.Reader, c wire.ClusterID, from, self wire.NodeID) (opening, error) {
 	var p [identitySize]byte
 	if _, err := io.ReadFull(r, p[:handshakeSize]); err != nil {

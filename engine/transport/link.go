@@ -30,8 +30,6 @@ type link struct {
 	state atomic.Int32
 	runID atomic.Uint64 // run ID of the process that last answered at the peer's address, or 0
 
-	features atomic.Uint32 // the flags that tell which frames that process supports, or 0 before the first handshake
-
 	ctx  context.Context // canceled by close
 	stop context.CancelFunc
 	kick chan struct{} // signals that the peer has connected to us, so a redial should not wait
@@ -47,9 +45,6 @@ type link struct {
 	dialed   atomic.Int32          // a dial.State
 	lastErr  atomic.Pointer[error] // why the last connection attempt failed, or nil if it succeeded
 	flapping atomic.Bool           // connections keep breaking soon after they come up
-
-	writes    atomic.Uint64 // number of frame batches written so far
-	suspicion suspicion
 
 	writing sync.Mutex // held while writing to the connection; close waits for it
 	spare   []*wire.Buffer
@@ -339,29 +334,21 @@ type peerOut struct {
 }
 
 // handshake introduces this node and checks the peer's answer. See introduction.go for the format.
-func (c *peerOut) handshake(legacy bool) error {
-
-	if err := c.introduce(legacy); err != nil {
+func (c *peerOut) handshake() error {
+	if err := c.introduce(); err != nil {
 		return fmt.Errorf("transport: handshake: %w", err)
 	}
-	var answer [handshakeSize + 1]byte
-	n, err := io.ReadAtLeast(c.raw, answer[:], handshakeSize)
-	if err != nil {
+	if _, err := io.ReadFull(c.raw, c.answer[:]); err != nil {
 		return fmt.Errorf("transport: handshake: %w", err)
 	}
-	copy(c.answer[:], answer[:])
 	if err := denied(c.answer[:]); err != nil {
-		return verdictError{err}
+		return err
 	}
 	if want := handshakeBytes(); c.answer != want {
 		return fmt.Errorf("transport: handshake: peer answers %q, want %q", c.answer[:], want[:])
 	}
 	c.toRead, c.toWrite = handshakeSize, handshakeSize
-	if n > handshakeSize && answer[handshakeSize] == receipt {
-		c.pulse.checked.Store(true)
-		return c.out.writeFlat(pingMessage)
-	}
-	return nil
+	return c.out.writeFlat(pingMessage)
 }
 
 // Read implements net.Conn.

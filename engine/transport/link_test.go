@@ -61,8 +61,7 @@ func TestPeerThatHangsUp(t *testing.T) {
 	for name, treat := range map[string]func(net.Conn){
 		"at once": func(c net.Conn) { c.Close() },
 		"after the handshake": func(c net.Conn) {
-			answer := handshakeBytes()
-			c.Write(answer[:])
+			c.Write(acceptance())
 			c.Close()
 		},
 		"with nonsense": func(c net.Conn) {
@@ -70,8 +69,7 @@ func TestPeerThatHangsUp(t *testing.T) {
 			c.Close()
 		},
 		"talking back": func(c net.Conn) {
-			answer := handshakeBytes()
-			c.Write(append(answer[:], "a peer has nothing to say"...))
+			c.Write(append(acceptance(), "a peer has nothing to say"...))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

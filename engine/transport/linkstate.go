@@ -32,7 +32,7 @@ func (t *TCP) CheckLink(ctx context.Context, id wire.NodeID) LinkState {
 		}
 	case !out:
 		s.Err = errors.New("the connection no longer delivers data")
-	case t.c.Standing != nil && l.runID.Load() != legacyRunID: // an older build would log the request as an error
+	case t.c.Standing != nil:
 		if _, err := t.Ask(ctx, id); err != nil {
 			s.Err = fmt.Errorf("a new connection fails: %w", err)
 		}

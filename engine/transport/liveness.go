@@ -20,9 +20,8 @@ import (
 // even while its pings wait behind a large frame. Either side closes a connection that has been silent for deadChecks
 // checks.
 //
-// The receiver announces support for this by appending a receipt to its handshake answer. Older builds never notice
-// that byte, because fastrpc waits for four bytes. A sender that sees it sends its first ping at once, and only that
-// ping makes the receiver send further receipts.
+// The receiver appends a first receipt to its handshake answer, and the sender's first ping follows at once. v0.9.0 checks a
+// connection only after it has seen them.
 //
 // Time is counted in checks, not read from a clock, so a node that was paused does not blame its peers.
 
@@ -40,8 +39,7 @@ var pingMessage = []byte{0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff}
 
 // pulse tracks whether bytes arrive on a connection.
 type pulse struct {
-	checked atomic.Bool  // both sides take part in the liveness check
-	silent  atomic.Int32 // number of checks since bytes last arrived
+	silent atomic.Int32 // number of checks since bytes last arrived
 }
 
 // beat notes that bytes have arrived, and reports whether they are the first since the last check.
@@ -49,13 +47,12 @@ func (p *pulse) beat() bool { return p.silent.Load() != 0 && p.silent.Swap(0) !=
 
 // dead records one more check, and reports whether the connection has now been silent for deadChecks checks. It reports
 // this only once.
-func (p *pulse) dead() bool { return p.silent.Add(1) == deadChecks+1 && p.checked.Load() }
+func (p *pulse) dead() bool { return p.silent.Add(1) == deadChecks+1 }
 
-func (p *pulse) late() bool { return p.checked.Load() && p.silent.Load() > lateChecks }
+func (p *pulse) late() bool { return p.silent.Load() > lateChecks }
 
 // LinkWorks reports whether the connections with a peer are known to deliver data. out means that the peer has recently
-// confirmed that this node's data arrives, and in means that the peer's data has recently arrived. For a peer whose
-// build has no liveness check, the results only say whether the connections exist.
+// confirmed that this node's data arrives, and in means that the peer's data has recently arrived.
 func (t *TCP) LinkWorks(id wire.NodeID) (out, in bool) {
 	o, i := t.link(id).current(), t.inbound(id)
 	return o != nil && !o.pulse.late(), i != nil && !i.pulse.late()
@@ -89,8 +86,6 @@ func (t *TCP) checkLinks() {
 	for id, l := range *t.links.Load() {
 		switch c := l.current(); {
 		case c == nil:
-		case !c.pulse.checked.Load():
-			l.checkOlderBuild(c, t.inbound(id))
 		case c.pulse.dead():
 			t.cut(c.raw, id, "the peer does not confirm that data arrives")
 		default:
@@ -118,45 +113,6 @@ func (t *TCP) cut(c net.Conn, peer wire.NodeID, why string) {
 	c.Close()
 }
 
-// suspicion is the state of the liveness check for a peer whose build sends neither pings nor receipts. Only
-// TCP.checkLinks uses it.
-type suspicion struct {
-	sent   uint64 // the value of link.writes at the last check
-	checks int    // number of consecutive checks that suggested a dead connection
-	cuts   int    // times that the connections were closed as dead since the link last looked healthy
-}
-
-// checkOlderBuild checks the connections with a peer whose build sends neither pings nor receipts. The inbound
-// connection may be nil.
-//
-// With such a peer, an idle connection looks the same as a dead one, so the Paxos traffic is the only evidence. There
-// are two signs of a dead connection: the peer stays silent although this node keeps sending, or the peer keeps asking
-// for pre-votes, which suggests that it does not hear this node. A very slow link shows the same signs, so the timeout
-// is generous and doubles each time the connections are closed.
-func (l *link) checkOlderBuild(out *peerOut, in *peerIn) {
-	if l.t.c.Standing == nil {
-		return // without a node on top, one-way traffic is normal and proves nothing
-	}
-	s, sent := &l.suspicion, l.writes.Load()
-	sending := sent != s.sent
-	s.sent = sent
-	switch unheard := in == nil || in.pulse.silent.Load() != 0 || in.preVotes.Swap(false); {
-	case !unheard:
-		s.checks, s.cuts = 0, 0
-	case sending:
-		s.checks++
-	}
-	if s.checks < 2*deadChecks<<s.cuts {
-		return
-	}
-	s.checks, s.cuts = 0, min(s.cuts+1, 3)
-	const why = "the peer does not react to this node's messages"
-	l.t.cut(out.raw, l.to, why)
-	if in != nil {
-		l.t.cut(in.in.raw, l.to, why)
-	}
-}
-
 // readReceipts consumes the peer's receipts until the connection fails or other data arrives. It returns that data.
 func (c *peerOut) readReceipts(p []byte) (int, error) {
 	for {
@@ -170,7 +126,6 @@ func (c *peerOut) readReceipts(p []byte) (int, error) {
 			return 0, err
 		}
 		c.pulse.beat()
-		c.pulse.checked.Store(true) // normally set in the handshake, but a proxy may deliver the first receipt later
 	}
 }
 
@@ -179,7 +134,7 @@ func (c *peerIn) arrived() {
 	if c.in.inFrame && c.t.arriving != nil {
 		c.t.arriving(c.from)
 	}
-	if c.pulse.beat() && c.pulse.checked.Load() {
+	if c.pulse.beat() {
 		c.sendReceipt()
 	}
 }

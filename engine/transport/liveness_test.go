@@ -21,9 +21,8 @@ type lossyProxy struct {
 	step     atomic.Int32    // if not 0, each connection forwards this many bytes per millisecond
 }
 
-// newLossyProxy starts a proxy to the given address. If released is set, the proxy strips the liveness receipts, so
-// that the nodes look like older builds without the liveness check.
-func newLossyProxy(t *testing.T, to string, released bool) *lossyProxy {
+// newLossyProxy starts a proxy to the given address.
+func newLossyProxy(t *testing.T, to string) *lossyProxy {
 	lns, addrs := bind(t, 1)
 	p := &lossyProxy{addr: addrs[1]}
 	var running sync.WaitGroup
@@ -36,9 +35,6 @@ func newLossyProxy(t *testing.T, to string, released bool) *lossyProxy {
 				space = buf[:step]
 			}
 			k, err := from.Read(space)
-			if released && back == 1 && k > handshakeSize && buf[k-1] == receipt && buf[k-handshakeSize-1] == 'P' {
-				k--
-			}
 			if n > p.deadUpTo[back].Load() {
 				if to.Write(buf[:k]); err != nil {
 					to.Close()
@@ -67,21 +63,18 @@ func newLossyProxy(t *testing.T, to string, released bool) *lossyProxy {
 	return p
 }
 
-// proxiedPair returns two nodes, the first of which reaches the second through a lossyProxy. kind is "plain", "tls" or
-// "released" (like an older build). The periodic liveness checks are disabled, so that tests can call checkLinks
+// proxiedPair returns two nodes, the first of which reaches the second through a lossyProxy. kind is "plain" or "tls".
+// The periodic liveness checks are disabled, so that tests can call checkLinks
 // themselves and do not depend on timing.
 func proxiedPair(t *testing.T, kind string) (a, b *TCP, p *lossyProxy, inB inbox) {
 	dir := t.TempDir()
 	a, b, inA, inB := pair(t, func(c *Config) {
 		c.checkEvery = time.Hour
 		if c.Self == 1 {
-			p = newLossyProxy(t, c.Peers[2], kind == "released")
+			p = newLossyProxy(t, c.Peers[2])
 			c.Peers = map[wire.NodeID]string{2: p.addr}
 		}
 		switch name := fmt.Sprint("node-", c.Self); kind {
-		case "released":
-			c.Standing = func(wire.NodeID, Standing) Standing { return Standing{} }
-			c.Admit = func(wire.NodeID, Standing) error { return nil }
 		case "tls":
 			ca, err := certs.OpenAuthority(dir, time.Hour)
 			if err == nil {
@@ -138,7 +131,7 @@ func TestChecksRunByThemselves(t *testing.T) {
 	var p *lossyProxy
 	a, _, _, _ := pair(t, func(c *Config) {
 		if c.checkEvery = 20 * time.Millisecond; c.Self == 1 {
-			p = newLossyProxy(t, c.Peers[2], false)
+			p = newLossyProxy(t, c.Peers[2])
 			c.Peers = map[wire.NodeID]string{2: p.addr}
 		}
 	})
@@ -149,7 +142,7 @@ func TestChecksRunByThemselves(t *testing.T) {
 // TestReceiverClosesDeadConnection checks that the receiver frees a dead connection that the sender cannot close.
 func TestReceiverClosesDeadConnection(t *testing.T) {
 	_, b, p, _ := proxiedPair(t, "plain")
-	eventually(t, "the first ping", func() bool { c := b.inbound(1); return c != nil && c.pulse.checked.Load() })
+	eventually(t, "a connection", func() bool { return b.inbound(1) != nil })
 	dead := b.inbound(1)
 	p.deadUpTo[0].Store(p.accepted.Load())
 	eventually(t, "the connection is closed", func() bool {
@@ -182,42 +175,6 @@ func TestLiveConnectionStays(t *testing.T) {
 		p.step.Store(0)
 		if inB.next(t); a.Stats().Disconnects != 0 {
 			t.Errorf("%s: a live connection was closed", kind)
-		}
-	}
-}
-
-// TestDeadConnectionToReleasedBuild covers a peer with an older build, which sends no liveness receipts. A node must
-// reconnect if that peer never answers or keeps asking for pre-votes. It must keep a connection that is idle or gets
-// answers.
-func TestDeadConnectionToReleasedBuild(t *testing.T) {
-	for _, peer := range []string{"silent", "campaigns", "answers", "idle"} {
-		a, b, _, inB := proxiedPair(t, "released")
-		c, in := a.link(2).current(), a.inbound(2)
-		if c.pulse.checked.Load() {
-			t.Fatal("the proxy has passed a receipt on")
-		}
-		eventually(t, "the first ping", in.pulse.checked.Load)
-		in.pulse.checked.Store(false)
-		for i := uint64(1); i <= 3*deadChecks && a.link(2).suspicion.cuts == 0; i++ {
-			if peer != "idle" {
-				a.Send(2, newFrame(1, 16, i))
-				inB.next(t)
-				eventually(t, "the write is counted", func() bool { return a.Stats().FramesSent == i })
-			}
-			m := wire.Message{Kind: wire.KindProbe, Group: 1, From: 2, Ballot: wire.NewBallot(1, 2)}
-			if peer == "answers" {
-				m.Kind = wire.KindHeartbeatAck
-			}
-			if peer == "answers" || peer == "campaigns" {
-				b.Send(1, m.Encode(testCluster))
-				eventually(t, "the frame", func() bool { return a.Stats().FramesReceived == i })
-			}
-			a.checkLinks()
-		}
-		if cut := a.link(2).suspicion.cuts > 0; cut != (peer == "silent" || peer == "campaigns") {
-			t.Errorf("peer %s: the connection was closed: %v", peer, cut)
-		} else if cut {
-			eventually(t, "new connections", func() bool { return a.Stats().Connects > 1 && b.Stats().Connects > 1 })
 		}
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"net"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/valyala/fasthttp"
@@ -38,8 +37,7 @@ type peerIn struct {
 	toRead   int  // bytes of the handshake that fastrpc has not read yet
 	answered bool // answer has been written
 
-	pulse    pulse
-	preVotes atomic.Bool // the peer has asked for a pre-vote since the last liveness check
+	pulse pulse
 
 	reading sync.Mutex // held while a batch of frames is read and delivered
 	ended   bool       // set by Close; guarded by reading
@@ -165,7 +163,6 @@ func (x *inbound) ReadRequest(br *bufio.Reader) error {
 	count := binary.LittleEndian.Uint32(p)
 	br.Discard(4)
 	if count == pingCount {
-		c.pulse.checked.Store(true)
 		return nil
 	}
 	if err := c.readRun(br, count); err != nil {
@@ -206,9 +203,6 @@ func (c *peerIn) readFrame(br *bufio.Reader) (*wire.Buffer, error) {
 		f.Release()
 		return nil, why
 	}
-	if h.Kind == wire.KindProbe {
-		c.preVotes.Store(true)
-	}
 	return f, nil
 }
 
@@ -247,7 +241,7 @@ func (x *inbound) WriteResponse(*bufio.Writer) error {
 func newServer(log *slog.Logger) *fastrpc.Server {
 	return &fastrpc.Server{
 		SniffHeader:      wire.PeerPreamble,
-		ProtocolVersion:  oldIntroduction,
+		ProtocolVersion:  fastrpcVersion,
 		CompressType:     fastrpc.CompressNone, // the default would be flate
 		NewHandlerCtx:    func() fastrpc.HandlerCtx { return &inbound{} },
 		Handler:          func(x fastrpc.HandlerCtx) fastrpc.HandlerCtx { return x },

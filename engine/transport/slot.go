@@ -58,7 +58,7 @@ func getSlot() *slot {
 	s.attached.L = &s.mu
 	s.done = s.released
 	s.client.SniffHeader = wire.PeerPreamble
-	s.client.ProtocolVersion = oldIntroduction
+	s.client.ProtocolVersion = fastrpcVersion
 	s.client.CompressType = fastrpc.CompressNone // the default would be flate
 	s.client.NewResponse = func() fastrpc.ResponseReader { return noResponse{} }
 	s.client.Dial = s.dial

@@ -31,7 +31,7 @@ func TestHealthyStartWarnsOfNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer raw.Close()
-		if _, err := raw.Write(appendIntroduction(nil, testCluster, 2, 1)); err != nil {
+		if _, err := raw.Write(introduction(testCluster, 2, 1)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -291,8 +291,8 @@ func (e *DeniedError) Error() string {
 // the size of a frame header.
 const denial = "PAXDENY1"
 
-// Older builds don't know RejectFiles and RejectPlain. Each of these is therefore sent as a reason that older builds do
-// know, followed by a marker byte that tells newer builds the real reason.
+// RejectFiles and RejectPlain are each sent as another reason, followed by a marker byte. Nodes and clients of v0.9.0 read
+// them so.
 const (
 	filesDenied = 1 // marker that turns RejectTotal into RejectFiles
 	plainDenied = 1 // marker that turns RejectNoServer into RejectPlain

@@ -81,7 +81,7 @@ func Listen(c Config) (*TCP, error) {
 		}
 	}
 	t := &TCP{
-		c: c, listener: ln, runID: 1 + rand.Uint64N(legacyRunID-1),
+		c: c, listener: ln, runID: max(rand.Uint64(), 1),
 		rateLogger: rateLogger{log: c.Logger},
 		dialLogger: rateLogger{log: c.Logger},
 		handover:   make(chan net.Conn),
@@ -222,12 +222,6 @@ func (t *TCP) Send(to wire.NodeID, f *wire.Buffer) bool {
 		return t.count.discard(f, DropUnknown)
 	}
 	return l.send(f)
-}
-
-// CarriesPieces is the optional method of Transport. It answers according to the latest handshake with the peer.
-func (t *TCP) CarriesPieces(to wire.NodeID) bool {
-	l := t.link(to)
-	return l != nil && Flags(l.features.Load())&joinsPieces != 0
 }
 
 // OnArriving sets a function that is called whenever more bytes of an incomplete frame arrive from a peer. It must not

@@ -181,8 +181,7 @@ func TestPeerThatNeverReads(t *testing.T) {
 				close(held)
 				return
 			}
-			answer := handshakeBytes()
-			c.Write(answer[:])
+			c.Write(acceptance())
 			held <- c
 		}
 	}()

@@ -2,7 +2,6 @@ package transport
 
 import (
 	"errors"
-	"slices"
 
 	"github.com/paxbench/paxbench/wire"
 )
@@ -13,9 +12,9 @@ import (
 // A Transport that never delivers a frame twice should have a method Duplicates() bool that returns false. The engine
 // can then trust a leader's refusal of a forwarded command, and has to report an unknown outcome less often.
 //
-// The engine cuts large frames into pieces, and paces them by the receipts of its peers. It finds out by itself whether
-// a peer understands those frames, unless the Transport has a method CarriesPieces(to wire.NodeID) bool. A Transport
-// should keep frames in order where it can, because a frame whose pieces are reordered is lost.
+// The engine cuts large frames into pieces, and paces them by the receipts of its peers. A Transport can turn
+// that off with a method CarriesPieces(to wire.NodeID) bool. It should keep frames in order where it can,
+// because a frame whose pieces are reordered is lost.
 type Transport interface {
 	// Send sends one frame to a node. It always consumes one reference to f and never blocks. It returns false if it
 	// dropped the frame, and Stats counts the reason. A result of true does not guarantee delivery.
@@ -99,10 +98,6 @@ const (
 	rejects
 )
 
-// rejectsIndexed is the length of the array Stats.Rejected. Changing it would break the released API, so reasons that
-// were added later are counted in a separate field.
-const rejectsIndexed = RejectIdentity + 1
-
 var rejectNames = [rejects]string{
 	"garbage", "silent", "evicted", "total_cap", "address_cap", "no_server", "wrong_cluster", "wrong_node",
 	"wrong_version", "replaced",
@@ -127,7 +122,7 @@ func (r Reject) hint() string {
 			"raise its limit of open files (ulimit -n, or LimitNOFILE= in systemd), or use fewer connections"
 	case RejectVersion:
 		return "one of the two runs a build that is too old for the other, or for the cluster's level or state machine " +
-			"version: upgrade the older one"
+			"version: upgrade the older one; if it is older than v0.9.0, stop all nodes and upgrade them together"
 	case RejectCluster:
 		return "it belongs to another cluster: check the address, and the cluster ids"
 	case RejectNode:
@@ -179,14 +174,9 @@ type Stats struct {
 	Clients     int // current connections from clients
 	Undecided   int // current connections that have not identified themselves yet
 
-	Dropped  [drops]uint64          // dropped frames, indexed by Drop
-	Rejected [rejectsIndexed]uint64 // rejected connections by Reject, up to RejectIdentity; Rejections returns all
-
-	rejectedLater [rejects - rejectsIndexed]uint64
+	Dropped  [drops]uint64   // dropped frames, indexed by Drop
+	Rejected [rejects]uint64 // rejected connections, indexed by Reject
 }
-
-// Rejections returns the number of rejected connections for every reason, indexed by Reject.
-func (s *Stats) Rejections() []uint64 { return slices.Concat(s.Rejected[:], s.rejectedLater[:]) }
 
 // DroppedTotal returns the number of frames dropped for any reason.
 func (s *Stats) DroppedTotal() (n uint64) {
@@ -198,7 +188,7 @@ func (s *Stats) DroppedTotal() (n uint64) {
 
 // RejectedTotal returns the number of connections rejected for any reason.
 func (s *Stats) RejectedTotal() (n uint64) {
-	for _, v := range s.Rejections() {
+	for _, v := range s.Rejected {
 		n += v
 	}
 	return n
@@ -225,7 +215,7 @@ func (s *Stats) Each(fn func(name string, v uint64)) {
 			fn("dropped_"+Drop(i).String(), v)
 		}
 	}
-	for i, v := range s.Rejections() {
+	for i, v := range s.Rejected {
 		if v != 0 {
 			fn("rejected_"+Reject(i).String(), v)
 		}

@@ -40,26 +40,30 @@ func Amend(c Config) error {
 	return writeIdentity(c.FS, c.Dir, c.identity())
 }
 
-// newerMark is appended to the protocol name in the identity file to keep builds up to ba983e5 from opening the log.
+// newerMark is appended to the protocol name in the identity file to keep v0.1.0 and v0.2.0 from opening the log.
 // Those builds see a protocol that differs from theirs and refuse the log. Their error message quotes the mark, which
 // tells the user why.
 const newerMark = "(needs a newer build)"
 
-// RefuseOlderBuilds durably adds or removes a mark that makes builds up to ba983e5 refuse the log in dir. Use it when
+// RefuseOlderBuilds durably adds a mark that makes v0.1.0 and v0.2.0 refuse the log in dir. Use it when
 // those builds could read the records but would execute them differently. No other process may have the log open.
 // Rejoin and Amend remove the mark.
-func RefuseOlderBuilds(fsys FS, dir string, refuse bool) error {
+func RefuseOlderBuilds(fsys FS, dir string) error {
 	name := filepath.Join(dir, identityName)
 	text, err := vfs.ReadStart(fsys, name, 4096)
 	if err != nil {
 		return fmt.Errorf("wal: read %s: %w", name, err)
 	}
 	id, err := decodeIdentity(name, text)
-	if refuse {
-		id.Protocol = strings.TrimSpace(id.Protocol + " " + newerMark)
-	}
+	id.Protocol = strings.TrimSpace(id.Protocol + " " + newerMark)
 	if err != nil || string(id.encode()) == string(text) {
 		return err
 	}
 	return writeIdentity(fsys, dir, id)
+}
+
+// RefusesOlderBuilds reports whether the log in dir has the mark of RefuseOlderBuilds.
+func RefusesOlderBuilds(fsys FS, dir string) bool {
+	text, _ := vfs.ReadStart(fsys, filepath.Join(dir, identityName), 4096) // Open reports the error
+	return strings.Contains(string(text), newerMark)
 }

@@ -40,19 +40,22 @@ func TestAmend(t *testing.T) {
 }
 
 // TestRefuseOlderBuilds checks that after RefuseOlderBuilds, an older build would read a different protocol from the
-// log, while the current build still reads the original one. Undoing the call must leave no trace.
+// log, while the current build still reads the original one.
 func TestRefuseOlderBuilds(t *testing.T) {
 	for _, protocol := range []string{"", "fast"} {
 		c := memConfig(vfs.NewMem())
 		c.Protocol = protocol
 		bootstrapped(t, c).Close()
-		for _, refuse := range []bool{true, true, false} {
-			if err := RefuseOlderBuilds(c.FS, c.Dir, refuse); err != nil {
+		if RefusesOlderBuilds(c.FS, c.Dir) {
+			t.Error("a new log has the mark")
+		}
+		for range 2 {
+			if err := RefuseOlderBuilds(c.FS, c.Dir); err != nil {
 				t.Fatal(err)
 			}
 			text, _ := vfs.ReadStart(c.FS, filepath.Join(c.Dir, identityName), 4096)
-			if (lineAfter(string(text), "protocol") != protocol) != refuse {
-				t.Errorf("refuse=%v:\n%s", refuse, text)
+			if lineAfter(string(text), "protocol") == protocol || !RefusesOlderBuilds(c.FS, c.Dir) {
+				t.Errorf("the log has no mark:\n%s", text)
 			}
 			l, _, err := openReplay(c)
 			if err != nil {

@@ -75,7 +75,7 @@ func TestDamagedIdentityStaysDamaged(t *testing.T) {
 		m.Corrupt(filepath.Join(testDir, identityName), func(p []byte) []byte {
 			return bytes.Replace(p, []byte(edit[0]), []byte(edit[1]), 1)
 		})
-		if err := RefuseOlderBuilds(m, testDir, true); !errors.As(err, new(*CorruptError)) {
+		if err := RefuseOlderBuilds(m, testDir); !errors.As(err, new(*CorruptError)) {
 			t.Errorf("%q: %v", edit[1], err)
 		}
 	}

@@ -48,8 +48,6 @@ type Host interface {
 	Discard()
 	// Disconnect closes the connections with a peer, which forces a new handshake.
 	Disconnect(peer wire.NodeID)
-	// ServesFollowers reports whether a peer's build confirms reads for followers, and whether that is known.
-	ServesFollowers(peer wire.NodeID) (ok, known bool)
 	// Fence stops the node as a second cluster, and keeps it from starting on this directory again.
 	Fence(why string)
 	// Outvoted does the same for a node whose state in a group differs from a majority's.
@@ -110,9 +108,8 @@ type Config struct {
 	HashInterval                time.Duration // the default is 5 s
 
 	Quorums        paxos.Quorums
-	SpelledQuorums paxos.Quorums // explicit sizes that equal a majority, which older builds keep fixed
-	RecoveryQuorum int           // see identity.Config
-	CannotRecover  bool          // see identity.Config
+	RecoveryQuorum int  // see identity.Config
+	CannotRecover  bool // see identity.Config
 
 	RunID      uint64 // identifies this run of the process; it is 0 if the transport has no handshake
 	Descriptor *identity.Agreement
@@ -136,7 +133,6 @@ type Controller struct {
 	exchange *identity.Exchange
 
 	olderClock    atomic.Bool                     // at the last exchange of descriptors, a member had shown a level below feature.QuorumTime
-	exchangeLevel atomic.Int32                    // the level that all members had stored at the last exchange of descriptors
 	confirmed     atomic.Pointer[identity.Levels] // the offer whose read barrier has passed; see confirm
 	votes         votes
 	confirmations confirmations
@@ -176,7 +172,7 @@ func Open(c Config, host Host) (*Controller, error) {
 	ic := identity.Config{
 		Node: c.Node, Joining: c.Join, RecoveryQuorum: c.RecoveryQuorum, Descriptor: c.Descriptor, Loading: true,
 		FS: c.FS, File: filepath.Join(c.Dir, recovery.IdentityFile), Home: c.Home, Random: c.Random, Vouched: c.AcceptTornTail,
-		Member: a.isMember, ReadReplicas: a.hasReadReplicas, StartRecovery: a.StartRecovery, Cluster: a,
+		Member: a.isMember, StartRecovery: a.StartRecovery, Cluster: a,
 		CannotRecover: c.CannotRecover,
 	}
 	if c.Join { // A joining node always has a peer, even if its settings list none.
@@ -197,8 +193,18 @@ func (a *Controller) AddGroup(g Group) {
 	a.votes.count[Intact]++
 }
 
-// Started is called when the node has loaded its data.
-func (a *Controller) Started() { a.registry.Started() }
+// Started is called when the node has loaded its data, before it writes to the log. alone says that it is the only voter of
+// a group.
+func (a *Controller) Started(alone bool) error {
+	if a.registry == nil {
+		return a.exchange.StoreLowest()
+	}
+	a.registry.Started()
+	if alone {
+		return a.registry.StoreLowest()
+	}
+	return nil
+}
 
 // Close prevents further writes to the node's directory. It does nothing if a is nil.
 func (a *Controller) Close() {

@@ -17,6 +17,7 @@ import (
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -31,8 +32,6 @@ type fixture struct {
 
 	now          int64
 	unready      error
-	beforeReady  func() // if set, Ready calls it first
-	oldPeers     bool
 	sent         []wire.Message
 	discards     int
 	disconnected []wire.NodeID
@@ -44,19 +43,11 @@ func (f *fixture) Now() int64                          { return f.now }
 func (f *fixture) Send(_ wire.NodeID, m *wire.Message) { f.sent = append(f.sent, *m) }
 func (f *fixture) Discard()                            { f.discards++ }
 func (f *fixture) Disconnect(id wire.NodeID)           { f.disconnected = append(f.disconnected, id) }
-func (f *fixture) ServesFollowers(id wire.NodeID) (ok, known bool) {
-	return id != 0 && !f.oldPeers, id != 0
-}
-func (f *fixture) Fence(string) { f.fenced = true }
+func (f *fixture) Fence(string)                        { f.fenced = true }
 
 func (f *fixture) Outvoted(wire.GroupID, string) { f.outvoted = true }
 
-func (f *fixture) Ready() error {
-	if f.beforeReady != nil {
-		f.beforeReady()
-	}
-	return f.unready
-}
+func (f *fixture) Ready() error { return f.unready }
 
 type fakeGroup struct {
 	node            *Controller
@@ -131,7 +122,7 @@ func newFixture(t *testing.T, size int, c Config) *fixture {
 		c.Dir = "/data"
 		f.must(c.FS.MkdirAll(c.Dir))
 	}
-	c.Descriptor = cmp.Or(c.Descriptor, atLevel(0))
+	c.Descriptor = cmp.Or(c.Descriptor, atLevel(feature.Lowest))
 	c.Descriptor.Dir = c.Dir
 	c.Log = slog.New(slog.NewTextHandler(&f.log, nil))
 	var err error
@@ -141,7 +132,7 @@ func newFixture(t *testing.T, size int, c Config) *fixture {
 	f.h = &fakeGroup{node: f.Controller, members: membersOf(c.Nodes...)}
 	f.AddGroup(f.g)
 	f.AddGroup(f.h)
-	f.Started()
+	f.must(f.Started(false))
 	return f
 }
 

@@ -14,7 +14,7 @@ func (a *Controller) Receive(h wire.Header, f *wire.Buffer) (pass bool) {
 	case h.Kind == wire.KindDescriptor, h.Kind == wire.KindHashes:
 		a.handle(g, f)
 		return false
-	case h.Kind == wire.KindSnapChunk && a.handle(g, f):
+	case h.Kind == wire.KindSnapChunk && a.handle(g, f): // an old encoding, from v0.9.0
 		return false
 	case a.exchange != nil && a.exchange.Refuses(h.From):
 		return false
@@ -52,17 +52,16 @@ func (a *Controller) handle(g *group, f *wire.Buffer) bool {
 	return true
 }
 
-// decode returns the message in f, whichever level it is encoded for. It returns the zero value if f is malformed.
+// decode returns the message in f. It returns the zero value if f is malformed.
 func decode(f *wire.Buffer) (m wire.Message) {
 	if wire.DecodeMessage(f, &m) != nil {
 		return wire.Message{}
 	}
-	m.FromLegacy()
+	m.FromOldEncoding() // for v0.9.0
 	return m
 }
 
 func (a *Controller) send(to wire.NodeID, m wire.Message) {
 	m.From = a.c.Node
-	m.ForLevel(a.levelWith(to))
 	a.host.Send(to, &m)
 }

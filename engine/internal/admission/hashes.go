@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -26,15 +25,9 @@ type hashes struct {
 	verdict verdict
 }
 
-// peersReadHashes reports whether no member can run a build that would misread the frames. Without a handshake, EntryLevel
-// is 0 until every member has answered.
-func (a *Controller) peersReadHashes() bool {
-	return a.EntryLevel() >= feature.HashExchange || a.exchange != nil && a.exchange.Settled()
-}
-
 // exchangeHashes sends the samples of each group that is due in this round to its other replicas.
 func (a *Controller) exchangeHashes(round int) {
-	if a.c.Auxiliary || !a.peersReadHashes() {
+	if a.c.Auxiliary {
 		return
 	}
 	for i, g := range a.groups {
@@ -53,16 +46,13 @@ func (a *Controller) sample(g *group, urgent bool) {
 	g.Sample(urgent, func(samples []health.Sample) { a.sendHashes(g, samples) })
 }
 
-// A request for hashes is a single sample of slot 0. Its Hash is one of these, and this build treats them alike.
-const (
-	askUsual  = 0
-	askStates = 1 // builds up to v0.9.0 hash a large typed state only for this one, and builds up to v0.7.0 ignore it
-)
+// A request for hashes is a single sample of slot 0 with this Hash. v0.9.0 hashes a large typed state only for this value, and
+// also asks with 0.
+const askStates = 1
 
 // requestHashes makes all replicas send their samples now.
 func (a *Controller) requestHashes(g *group) {
 	a.broadcastHashes(g, []health.Sample{{Hash: askStates}})
-	a.broadcastHashes(g, []health.Sample{{Hash: askUsual}})
 	a.answerRequest(g)
 }
 
@@ -208,7 +198,7 @@ func (a *Controller) compare(g *group, c *comparison, peers []wire.NodeID) (equa
 		clear(g.hashes.samples) // they may be from a peer's previous build
 		g.hashes.mu.Unlock()
 	}
-	if now >= c.askAt && len(peers) > 0 && a.peersReadHashes() {
+	if now >= c.askAt && len(peers) > 0 {
 		c.askAt = now + max(now-c.began, int64(requestPauseMin))
 		a.requestHashes(g)
 	}

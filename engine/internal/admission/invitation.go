@@ -5,7 +5,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -93,9 +92,6 @@ func (a *Controller) inviteAfter(confirmed wire.GroupID, x invitee) {
 
 // answerInviteCheck answers the node that wants to invite x, if this node belongs to g.
 func (a *Controller) answerInviteCheck(g *group, from wire.NodeID, x invitee) {
-	if a.Levels().Level < feature.InviteChecks {
-		return
-	}
 	own, last := a.nextGroups(g.id - 1)
 	if len(own) > 0 {
 		a.unlessVoter(x.node, own, func() { a.send(from, x.message(wire.KindInviteCheckAck, last)) })
@@ -107,11 +103,10 @@ func (a *Controller) answerInviteCheck(g *group, from wire.NodeID, x invitee) {
 func (a *Controller) nextGroups(confirmed wire.GroupID) (own []*group, last wire.GroupID) {
 	last = confirmed
 	for _, g := range a.groups[confirmed:] {
-		if a.confirmsReads(g) {
-			own = append(own, g)
-		} else if a.Levels().Level >= feature.InviteChecks { // older builds cannot be asked, so the group is left out
+		if !a.confirmsReads(g) {
 			break
 		}
+		own = append(own, g)
 		last = g.id
 	}
 	return own, last
@@ -123,7 +118,7 @@ func (a *Controller) confirmsReads(g *group) bool {
 	belongs := newest.Has(a.c.Node) || newest.HasReadReplica(a.c.Node)
 	// A leader that is being removed is no member. A node that was removed while it was down still finds itself in its last
 	// configuration, but gets no more reads confirmed.
-	return a.leads(g) || belongs && !g.Removed() && !a.ledByOldBuild(g)
+	return a.leads(g) || belongs && !g.Removed()
 }
 
 // unlessVoter calls fn unless peer is a voter. It first waits until the given groups have published each change of the
@@ -138,13 +133,6 @@ func (a *Controller) unlessVoter(peer wire.NodeID, groups []*group, fn func()) {
 			}
 		})
 	}
-}
-
-// ledByOldBuild reports whether the group's leader runs a build that confirms no reads for followers. Such a build sends
-// no invitations either, and any of its frames counts as one, so waiting for it would protect nothing.
-func (a *Controller) ledByOldBuild(g *group) bool {
-	ok, known := a.host.ServesFollowers(g.Leader())
-	return known && !ok
 }
 
 // NewlyInvited reports whether a leader has invited this node since it started.

@@ -12,18 +12,6 @@ import (
 // Levels returns the levels that this node has stored.
 func (a *Controller) Levels() identity.Levels { return a.c.Descriptor.Levels() }
 
-// EntryLevel returns the level of the entries that the log may hold. It is cheap, but may lag behind LevelsAbove.
-func (a *Controller) EntryLevel() int {
-	if a.exchange != nil {
-		return int(a.exchangeLevel.Load())
-	}
-	return a.Levels().Level
-}
-
-// MayRollBack reports whether a member could still take part with a build below this node's level. A handshake would refuse
-// that build.
-func (a *Controller) MayRollBack() bool { return a.exchange != nil && !a.exchange.Settled() }
-
 // levelWith returns the level of the messages that a peer can read. A handshake refuses peers below this node's level.
 func (a *Controller) levelWith(peer wire.NodeID) int {
 	if a.exchange != nil {
@@ -42,33 +30,6 @@ func (a *Controller) LevelsAbove(low identity.Levels) identity.Levels {
 		return identity.Levels{}
 	}
 	return l
-}
-
-// Native reports whether the cluster has never run a build without descriptors, and whether that is certain yet.
-func (a *Controller) Native() (native, certain bool) {
-	if a.registry == nil {
-		return false, true
-	}
-	return a.registry.Native(len(a.c.Nodes) / 2)
-}
-
-// ServesChanges reports whether a peer's build accepts forwarded membership changes, and whether that is known. Without a
-// handshake, an older build looks like a descriptor that is late.
-func (a *Controller) ServesChanges(peer wire.NodeID) (ok, known bool) {
-	if a.exchange == nil {
-		return a.Levels().Level >= feature.ForwardedChanges, true
-	}
-	ok = a.exchange.Answered(peer)
-	return ok, ok
-}
-
-// ReadsSpeed reports whether a peer's build reads Speed frames. Without a handshake, a rollback to a build that sends no
-// descriptors would go unnoticed, so the peer must have stored a level that keeps such builds out.
-func (a *Controller) ReadsSpeed(peer wire.NodeID) bool {
-	if a.exchange != nil && a.levelWith(peer) < feature.Recovery {
-		return false
-	}
-	return a.c.Descriptor != nil && a.c.Descriptor.ReadsSpeed(peer)
 }
 
 // ReadsClock reports whether a peer's build reads Clock frames.
@@ -93,7 +54,7 @@ func (a *Controller) raiseLevels() (done bool) {
 	members := a.replicas() // read after confirmed, so they include every member that the barrier has revealed
 	if a.registry == nil {
 		a.exchangeDescriptors(limit) // never done, because members may be added
-	} else if a.registry.AllDescribed(members) && a.host.Ready() == nil && a.registry.RequireDescriptor() == nil {
+	} else if a.registry.AllAdmitted(members) && a.host.Ready() == nil && a.registry.StoreName() == nil {
 		done = a.registry.RaiseLevel(members, limit)
 		a.confirm(a.registry.Offered(members))
 	}
@@ -114,7 +75,7 @@ func (a *Controller) confirm(offered identity.Levels) {
 
 // exchangeDescriptors takes the place of the handshake, for a transport that has none.
 func (a *Controller) exchangeDescriptors(limit identity.Levels) {
-	unfinished := a.Levels() != a.c.Descriptor.Supported() || !a.exchange.Settled()
+	unfinished := a.Levels() != a.c.Descriptor.Supported()
 	ready := unfinished && a.host.Ready() == nil
 	members := a.replicas() // read after Ready, because the node may have caught up just now
 	offered := a.exchange.Offered(members)
@@ -122,7 +83,6 @@ func (a *Controller) exchangeDescriptors(limit identity.Levels) {
 	if ready {
 		a.confirm(offered)
 	}
-	a.exchangeLevel.Store(int32(a.exchange.Levels(members).Level))
 	a.olderClock.Store(slices.ContainsFunc(members, func(id wire.NodeID) bool {
 		return a.exchange.Answered(id) && !a.ReadsClock(id)
 	}))

@@ -1,7 +1,6 @@
 package admission
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/paxbench/paxbench/engine/internal/identity"
@@ -61,19 +60,10 @@ func (a *Controller) Dismiss() {
 // isMember reports whether a node is known to be a voter in any group. It returns false for a read replica, which has
 // no votes to lose and so may restart on an empty directory.
 func (a *Controller) isMember(id wire.NodeID) bool {
-	return a.anyMembership(func(c *wire.Membership) bool { return c.Has(id) })
-}
-
-// hasReadReplicas reports whether any group is known to have read replicas.
-func (a *Controller) hasReadReplicas() bool {
-	return a.anyMembership(func(c *wire.Membership) bool { return len(c.ReadReplicas) > 0 })
-}
-
-func (a *Controller) anyMembership(is func(*wire.Membership) bool) bool {
 	for _, g := range a.groups {
 		configs := g.Members().Configs
 		for i := range configs {
-			if is(&configs[i]) {
+			if configs[i].Has(id) {
 				return true
 			}
 		}
@@ -128,38 +118,4 @@ func (a *Controller) MembersChanged(was, now *replica.Members) {
 // CheckNew returns the reason why a node that presents identity s cannot become a member, or nil if there is none.
 func (a *Controller) CheckNew(id wire.NodeID, s transport.Standing) error {
 	return a.registry.CheckNew(id, s)
-}
-
-// CheckGrowth returns an error if adding a voter to a group would be unsafe while older builds may be running. This build
-// grows explicit quorum sizes that equal a majority, but older builds keep them fixed. With one more voter, their quorums
-// might no longer intersect.
-func (a *Controller) CheckGrowth(id wire.GroupID) error {
-	if a.registry == nil || a.registry.RefusesOlderBuilds() {
-		return nil
-	}
-	if a.c.SpelledQuorums == (paxos.Quorums{}) {
-		return nil
-	}
-	if err := a.c.SpelledQuorums.Check(len(a.groups[id-1].Members().Newest().Members) + 1); err != nil {
-		return fmt.Errorf("%w; upgrade every member first", err)
-	}
-	return nil
-}
-
-// CheckReadReplicas returns an error if a voter of the group may not support read replicas.
-func (a *Controller) CheckReadReplicas(id wire.GroupID) error {
-	if old := a.WithoutReadReplicas(a.groups[id-1].voters()); old != 0 {
-		return fmt.Errorf("node %d does not answer, or runs a build that does not support read replicas: "+
-			"start it with a newer build", old)
-	}
-	return nil
-}
-
-// WithoutReadReplicas returns the first of peers whose handshake has not shown support for read replicas. It returns 0 if
-// there is none, or if the transport has no handshake.
-func (a *Controller) WithoutReadReplicas(peers []wire.NodeID) wire.NodeID {
-	if a.registry == nil {
-		return 0
-	}
-	return a.registry.WithoutReadReplicas(peers)
 }

@@ -1,12 +1,12 @@
 package admission
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -25,7 +25,7 @@ func TestNewMembersAreJudgedAgain(t *testing.T) {
 	for i, was := range ranks {
 		for j, now := range ranks {
 			f := newFixture(t, 2, Config{RunID: 1})
-			_ = f.Check(2, transport.Standing{Life: 2})
+			_ = f.Check(2, newFixture(t, 2, Config{Node: 2, RunID: 2}).IdentityFor(1, transport.Standing{}))
 			f.LearnedUUID(wire.FoundingMin, true)
 			f.run(11 * time.Second) // so that the polls slow down
 			now.Configs = make([]wire.Membership, 1)
@@ -53,7 +53,7 @@ func TestOnlyAnInvitationAdmits(t *testing.T) {
 	} {
 		f := newFixture(t, 3, Config{Node: 4, RunID: 1, Bootstrap: true, Join: true})
 		peer := newFixture(t, 3, Config{Node: 2, RunID: 2, Bootstrap: true})
-		_ = f.Check(2, peer.IdentityFor(4, transport.Standing{})) // shows that the peer's build invites
+		_ = f.Check(2, peer.IdentityFor(4, transport.Standing{}))
 		f.passes(wire.Message{Kind: c.kind, From: 2, Round: f.registry.Own().Directory}, c.malformed)
 		if f.passes(wire.Message{Kind: wire.KindBack, From: 2}, false) != c.invited {
 			t.Errorf("%+v: invited: %v", c, !c.invited)
@@ -66,22 +66,20 @@ func TestOnlyAnInvitationAdmits(t *testing.T) {
 // confirm them.
 func TestInvitationNeedsEveryOwnGroup(t *testing.T) {
 	for _, c := range []struct {
-		leader, member              wire.NodeID
-		oldLeader, removed, invites bool
-		readReplica                 bool
+		leader, member   wire.NodeID
+		removed, invites bool
+		readReplica      bool
 	}{
 		{leader: 9, member: 9, invites: true},
 		{leader: 1, member: 9},
 		{leader: 9, member: 1},
 		{leader: 9, member: 9, readReplica: true},
 		{leader: 0, member: 1},
-		{leader: 9, member: 1, oldLeader: true, invites: true},
 		{leader: 9, member: 1, removed: true, invites: true},
 	} {
 		f := newFixture(t, 1, Config{RunID: 1})
-		f.oldPeers = c.oldLeader
 		f.g.leader = 1
-		f.g.members.Senders = []wire.NodeID{1, 4}
+		f.g.members.Senders = []wire.NodeID{1, 2, 4}
 		*f.h = fakeGroup{cutOff: true, leader: c.leader, removed: c.removed, members: membersOf(c.member)}
 		if c.readReplica {
 			f.h.members.Newest().ReadReplicas = []wire.Member{{Node: 1}}
@@ -106,11 +104,11 @@ func TestInvitationAsksOtherGroups(t *testing.T) {
 		"no member": {func(g *fakeGroup) { g.members = membersOf(3) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFixture(t, 2, Config{RunID: 1, Descriptor: atLevel(feature.InviteChecks)})
+			f := newFixture(t, 2, Config{RunID: 1})
 			f.g.leader = 1
 			f.g.members.Senders = []wire.NodeID{1, 2, 4}
 			f.h.members = membersOf(2)
-			other := newFixture(t, 2, Config{Node: 2, RunID: 2, Descriptor: atLevel(feature.InviteChecks)})
+			other := newFixture(t, 2, Config{Node: 2, RunID: 2})
 			other.h.leader = 3
 			c.change(other.h)
 
@@ -167,5 +165,12 @@ func TestOnlyTheAddingLeaderInvites(t *testing.T) {
 		if f.Invite(4, 7); (len(f.sent) > 0) != c.invites {
 			t.Errorf("%+v: sent %v", c, f.sent)
 		}
+	}
+}
+
+func (f *fixture) expectKinds(want ...wire.Kind) {
+	f.t.Helper()
+	if !slices.EqualFunc(f.sent, want, func(m wire.Message, k wire.Kind) bool { return m.Kind == k }) {
+		f.t.Errorf("sent %+v, want %v", f.sent, want)
 	}
 }

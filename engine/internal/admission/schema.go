@@ -8,7 +8,6 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -145,16 +144,12 @@ func (a *Controller) matchesPeers(g *group) bool {
 	if c.refused || !b.Edited() {
 		return !c.refused
 	}
-	wait := compareWait
-	if a.Levels().Level < feature.Schemas { // the peers may ignore requests
-		wait += idleHashEvery * hashInterval
-	}
 	peers := a.peersWithState(g)
 	equal, different := a.compare(g, &c.first, peers)
 	switch err := b.SnapshotsHeld(); {
 	case equal > 0, g.hashes.disagree(peers, c.first.since): // if the peers disagree, the cause need not be this build
 		return true
-	case different < len(peers) && a.host.Now()-c.first.began < int64(wait):
+	case different < len(peers) && a.host.Now()-c.first.began < int64(compareWait):
 		return false
 	case different > 0:
 		c.refused = true

@@ -8,21 +8,21 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// TestWhenAnUpgradeIsComplete checks when a node starts to refuse older builds, and when it stops trying. Too early
-// would lock out a member, and giving up would leave the cluster open to those builds.
+// TestWhenAnUpgradeIsComplete checks when a node stops trying to raise the level. Giving up early would leave the cluster at
+// the last release's level.
 func TestWhenAnUpgradeIsComplete(t *testing.T) {
 	for name, x := range map[string]struct {
-		size                                       int
-		unready, unwritable, empty, required, ends bool
+		size                 int
+		unready, empty, ends bool
 	}{
-		"complete":      {size: 1, required: true, ends: true},
+		"complete":      {size: 1, ends: true},
 		"peers not met": {size: 3},
 		"not ready":     {size: 1, unready: true},
-		"cannot save":   {size: 1, unwritable: true},
-		"has not voted": {size: 1, empty: true, required: true},
+		"has not voted": {size: 1, empty: true},
 	} {
 		f := newFixture(t, x.size, Config{RunID: 1, Descriptor: atLevel(identity.Level)})
 		if !x.empty {
@@ -31,11 +31,8 @@ func TestWhenAnUpgradeIsComplete(t *testing.T) {
 		if x.unready {
 			f.unready = io.EOF
 		}
-		if x.unwritable {
-			f.Close()
-		}
-		if ends := f.raiseLevels(); ends != x.ends || f.c.Descriptor.Stored.Required != x.required {
-			t.Errorf("%s: ends: %v, stored: %+v", name, ends, f.c.Descriptor.Stored)
+		if ends := f.raiseLevels(); ends != x.ends {
+			t.Errorf("%s: ends: %v", name, ends)
 		}
 	}
 }
@@ -54,11 +51,11 @@ func TestExchangeNeedsEvidence(t *testing.T) {
 		}
 	}
 	f.unready = io.EOF
-	round(0, 0)
-	round(0, 0)
+	round(feature.Lowest, feature.Lowest)
+	round(feature.Lowest, feature.Lowest)
 	f.unready = nil
-	round(0, 0) // the read barrier
-	round(identity.Level, 0)
+	round(feature.Lowest, feature.Lowest) // the read barrier
+	round(identity.Level, feature.Lowest)
 	peer.run(levelInterval)
 	round(identity.Level, identity.Level)
 }
@@ -76,30 +73,13 @@ func TestRiseWaitsForTheMembers(t *testing.T) {
 			}
 		}
 		f.g.cutOff = true
-		check("without a barrier", 0)
+		check("without a barrier", feature.Lowest)
 		f.g.cutOff = false
 		f.raiseLevels()
 		f.g.members = membersOf(1, 2)
-		check("after the barrier has brought a member", 0)
+		check("after the barrier has brought a member", feature.Lowest)
 		f.g.members = membersOf(1)
 		check("after that member's removal", identity.Level)
-	}
-}
-
-// TestCatchUpDuringAnExchange lets a node learn of a member just as it becomes ready. If the node left that member out,
-// it would record for good that no member can be rolled back.
-func TestCatchUpDuringAnExchange(t *testing.T) {
-	f := newFixture(t, 1, Config{Descriptor: atLevel(identity.Level)})
-	f.beforeReady = func() { f.g.members = membersOf(1, 2) }
-	f.raiseLevels()
-	if !f.MayRollBack() {
-		t.Error("node 2 has not answered, but is taken to have stored the level")
-	}
-	f.beforeReady = nil
-	f.g.members = membersOf(1)
-	f.raiseLevels()
-	if f.MayRollBack() {
-		t.Error("a rollback is still expected after the removal of node 2")
 	}
 }
 
@@ -108,7 +88,7 @@ func TestMalformedDescriptor(t *testing.T) {
 	f := newFixture(t, 2, Config{})
 	for _, malformed := range []bool{true, false} {
 		f.passes(wire.Message{Kind: wire.KindSnapChunk, From: 2, Total: 1, Data: []byte("x")}, malformed)
-		if ok, _ := f.ServesChanges(2); ok == malformed {
+		if ok := f.exchange.Answered(2); ok == malformed {
 			t.Errorf("malformed: %v, taken: %v", malformed, ok)
 		}
 	}

@@ -154,7 +154,7 @@ func (a *Controller) stepDivergences() bool {
 		return false
 	}
 	for _, g := range a.groups {
-		if a.stepDivergence(g) && a.peersReadHashes() {
+		if a.stepDivergence(g) {
 			a.requestHashes(g)
 		}
 	}

@@ -276,7 +276,7 @@ func TestSaltsDoNotCollide(t *testing.T) {
 	a := newTestApplier(&testHost{}, &counter{})
 	for _, id := range []wire.SessionID{0, 1} {
 		salt := wire.NewSessionID(a.applied+1, 0) ^ id
-		applyBlocks(t, a, 0, wire.Directive{Kind: wire.DirectiveSaltedOpen, Value: uint64(salt)}.Append(nil, 3))
+		applyBlocks(t, a, 0, wire.Directive{Kind: wire.DirectiveSaltedOpen, Value: uint64(salt)}.Append(nil))
 	}
 	if a.sessions.Has(0) || a.Sessions() != 2 {
 		t.Errorf("%d sessions; one has the ID 0: %v", a.Sessions(), a.sessions.Has(0))
@@ -289,7 +289,11 @@ func TestTimeGoesBackOnlyOnRequest(t *testing.T) {
 	for i, c := range []struct {
 		blk  []byte
 		want int64
-	}{{wire.AppendTime(nil, 20), 20}, {wire.AppendTime(nil, 10), 20}, {wire.AppendTimeReset(nil, 10), 10}} {
+	}{
+		{wire.Directive{Kind: wire.DirectiveTime, Value: 20}.Append(nil), 20},
+		{wire.Directive{Kind: wire.DirectiveTime, Value: 10}.Append(nil), 20},
+		{wire.Directive{Kind: wire.DirectiveTimeReset, Value: 10}.Append(nil), 10},
+	} {
 		if applyBlocks(t, a, 0, c.blk); a.Time() != c.want {
 			t.Errorf("after block %d the time is %d, want %d", i, a.Time(), c.want)
 		}

@@ -31,7 +31,7 @@ func (s Stamp) Append(dst []byte) []byte {
 	if s.Schema != nil {
 		return wire.AppendSchema(dst, s.Level, s.Version, s.Schema)
 	}
-	return wire.Directive{Kind: wire.DirectiveLevels, Value: uint64(s.Version), Arg: uint8(s.Level)}.Append(dst, s.Level)
+	return wire.Directive{Kind: wire.DirectiveLevels, Value: uint64(s.Version), Arg: uint8(s.Level)}.Append(dst)
 }
 
 // NextStamp returns the stamp of the next batch.

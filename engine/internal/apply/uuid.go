@@ -17,9 +17,8 @@ type UUID struct {
 // (f.Confirmed), the UUID is XORed into the ID. A client of an earlier cluster then cannot mistake one of this
 // cluster's sessions for its own.
 //
-// Before that, the UUID cannot be used: some members may run older builds that have none, and all members must compute
-// the same IDs. Clusters that never ran an older build mix a random salt into the ID during that time (see
-// wire.DirectiveSaltedOpen).
+// Before that, only the salt of a wire.DirectiveSaltedOpen tells two clusters apart. Old logs have sessions from that time, so
+// the rule cannot change.
 func (f UUID) session(s wire.Slot, i int) wire.SessionID {
 	id := wire.NewSessionID(s, i)
 	if f.Confirmed && !plant.Is(plant.SessionsAlike) {

@@ -33,8 +33,7 @@ type Config struct {
 	Transport Transport
 	Now       func() int64 // nanoseconds from any origin
 
-	// CarriesPieces reports whether Piece and Receipt frames may be sent to a peer. If it is nil, the nodes say hello
-	// to find out.
+	// CarriesPieces reports whether Piece and Receipt frames may be sent to a peer. If it is nil, they may.
 	CarriesPieces func(to wire.NodeID) bool
 
 	Memory *budget.Part // for the queues; it also limits the windows
@@ -114,11 +113,6 @@ func (ls *Links) Send(to wire.NodeID, f *wire.Buffer) bool {
 	return l.send(f, len(*ls.all.Load()))
 }
 
-func isHello(f *wire.Buffer) bool {
-	var m wire.Message
-	return KindOf(f) == wire.KindSnapAck && wire.DecodeMessage(f, &m) == nil && m.IsFlowHello()
-}
-
 // Receive takes a frame from the transport, and the reference to it. It returns the frame that the node must handle, or
 // nil if there is none.
 func (ls *Links) Receive(from wire.NodeID, f *wire.Buffer) (*wire.Buffer, error) {
@@ -126,17 +120,8 @@ func (ls *Links) Receive(from wire.NodeID, f *wire.Buffer) (*wire.Buffer, error)
 		return f, nil
 	}
 	kind := KindOf(f)
-	if isHello(f) {
-		if l := ls.link(from); l != nil {
-			set(&l.understands)
-			l.sendReceipt(0, ls.c.Now())
-		}
-		f.Release()
-		return nil, nil
-	}
 	if kind != wire.KindPiece && kind != wire.KindReceipt {
 		if l := (*ls.all.Load())[from]; l != nil && !isBulk(kind) {
-			set(&l.heard)
 			set(&l.prompt)
 		} else if f.Len() >= ls.c.PieceBytes {
 			ls.Arriving(from)
@@ -150,7 +135,6 @@ func (ls *Links) Receive(from wire.NodeID, f *wire.Buffer) (*wire.Buffer, error)
 		return nil, err
 	}
 	now := ls.c.Now()
-	set(&l.understands)
 	set(&l.prompt)
 	if kind == wire.KindReceipt {
 		l.onReceipt(&m, now)

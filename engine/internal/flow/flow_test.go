@@ -151,39 +151,6 @@ func TestDiscard(t *testing.T) {
 	}
 }
 
-// TestOlderBuild replaces a peer by a build without flow control and back, on a transport that cannot tell. Frames must
-// reach the older build in one piece. It must get no frames of unknown kinds, on which it may close its connection.
-func TestOlderBuild(t *testing.T) {
-	p, marks := newPair(t, nil), 0
-	older := func(to wire.NodeID, f *wire.Buffer) bool {
-		if k := KindOf(f); k == wire.KindPiece || k == wire.KindReceipt {
-			marks += int(to - 1)
-			return lose(to, f)
-		}
-		if isHello(f) {
-			return lose(to, f)
-		}
-		return p.deliver(to, f)
-	}
-	p.beat(time.Second)
-	if p.nodes[0].Send(2, bulk(100_000)); len(p.received) != 1 || p.pieces == 0 {
-		t.Fatalf("%d frames arrived in %d pieces", len(p.received), p.pieces)
-	}
-	p.send = older
-	p.nodes[0].Send(2, bulk(wire.SnapChunkBytes))
-	p.nodes[1].link(1).understands.Store(false) // it has restarted
-	p.beat(10 * time.Second)
-	p.received, marks = nil, 0
-	p.nodes[0].Send(2, bulk(wire.SnapChunkBytes))
-	if p.beat(10 * time.Minute); len(p.received) != 1 || marks > 0 {
-		t.Errorf("the older build got %d frames and %d marks", len(p.received), marks)
-	}
-	p.send = p.deliver
-	if p.beat(2 * time.Second); p.nodes[0].State(2, p.now).Window == 0 {
-		t.Error("the upgraded peer has no flow control")
-	}
-}
-
 // TestPiecesOfAnotherNode checks that pieces cannot smuggle in a frame that the transport would have refused.
 func TestPiecesOfAnotherNode(t *testing.T) {
 	p, inner := newPair(t, always), bulk(10) // from node 1

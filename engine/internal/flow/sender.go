@@ -3,7 +3,6 @@ package flow
 import (
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/aligned"
@@ -20,9 +19,7 @@ type sender struct {
 	c  *Config
 	to wire.NodeID
 
-	moved       aligned.Int64 // when bulk data last made progress in either direction, or 0
-	understands atomic.Bool   // the peer has said hello, or has sent a piece or a receipt
-	heard       atomic.Bool   // the peer has sent a control frame since the last mark
+	moved aligned.Int64 // when bulk data last made progress in either direction, or 0
 
 	// mu is released around every call to the transport, which may deliver the frame and its receipt before it returns.
 	mu      sync.Mutex
@@ -45,7 +42,6 @@ type sender struct {
 	marks               []mark // without a receipt, oldest first
 	markAt              int64  // when the last mark was sent
 	lastMark, lastFrame uint64
-	ignored             int // marks without a receipt although the peer was heard
 
 	peerBroken uint64 // the peer's count of frames that lost a piece
 	brokenAt   int64  // when that count last changed
@@ -73,8 +69,6 @@ const (
 	probeEvery = time.Second
 
 	marksMax = 256
-	// ignoredMax is the number of marks that a peer may ignore before it is taken for an older build.
-	ignoredMax = 100
 
 	// lossMemory is how long a link sends frames in one piece after two of them have lost a piece. Where the transport
 	// drops frames at random, a frame of many pieces would hardly ever arrive.
@@ -83,13 +77,8 @@ const (
 	queueItemsMax = 1 << 16
 )
 
-// paced reports whether the peer takes part in flow control. If not, frames go to the transport as they come.
-func (s *sender) paced() bool {
-	if s.c.CarriesPieces != nil {
-		return s.c.CarriesPieces(s.to)
-	}
-	return s.understands.Load()
-}
+// paced reports whether the link has flow control. If not, frames go to the transport as they come.
+func (s *sender) paced() bool { return s.c.CarriesPieces == nil || s.c.CarriesPieces(s.to) }
 
 func (s *sender) inFlight() int { return int(s.sent - s.acked) }
 
@@ -121,13 +110,8 @@ func (s *sender) send(f *wire.Buffer, links int) (ok bool) {
 		s.waiting.Add(int64(f.Len()))
 		ok = !s.pump(now) || items > 0
 	}
-	switch {
-	case s.pumping || !elapsed(now, s.markAt, probeEvery):
-	case s.paced():
+	if !s.pumping && elapsed(now, s.markAt, probeEvery) && s.paced() {
 		s.sendMark(now)
-	case s.c.CarriesPieces == nil:
-		s.markAt = now
-		s.unlockedSend(s.encode(wire.FlowHello()))
 	}
 	return ok
 }
@@ -140,11 +124,6 @@ func (s *sender) pump(now int64) (firstDropped bool) {
 	s.pumping = true
 	defer func() { s.pumping = false }()
 	if s.inFlight() > 0 && elapsed(now, s.markAt, markEvery) && elapsed(now, s.since, markEvery) {
-		if s.heard.Swap(false) {
-			if s.ignored++; s.ignored > ignoredMax {
-				s.understands.Store(false)
-			}
-		}
 		if !s.paced() || !s.sendMark(now) { // the connection is gone, with all that it held
 			s.forget()
 		}
@@ -280,7 +259,7 @@ func (s *sender) onReceipt(r *wire.Message, now int64) {
 		s.brokenAt = now
 		s.window.shrink(s.window.bytes / 2)
 	}
-	s.peerBroken, s.ignored = r.Round, 0
+	s.peerBroken = r.Round
 	busy, roundTrip := r.Slot == 0, s.window.roundTrip
 	if i := slices.IndexFunc(s.marks, func(m mark) bool { return m.number == uint64(r.Slot) }); i >= 0 {
 		m := &s.marks[i]

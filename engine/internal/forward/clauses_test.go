@@ -50,20 +50,17 @@ func TestReplyToAnEarlierRun(t *testing.T) {
 }
 
 // TestNewBlockWaits checks that no block is made beside the blocks of an evicted session, whose sequence numbers it would
-// acknowledge, or beside an abandoned command, which it could overtake if there are no fences.
+// acknowledge.
 func TestNewBlockWaits(t *testing.T) {
 	for _, c := range []struct {
 		id    wire.SessionID
 		fence wire.Seq
 		waits bool
-	}{{1, 0, false}, {0, 0, true}, {1, 1, true}} {
+	}{{1, 0, false}, {0, 0, true}, {1, 1, false}} {
 		s := NewSession(group{&node{}}, 1<<20, nil, nil)
 		s.id, s.fence, s.learned, s.blocks, s.queue = c.id, c.fence, true, []*block{{}}, []*call{{}}
 		if waits := s.holdBack(int64(time.Hour)) > 0; waits != c.waits {
 			t.Errorf("%+v: waits: %v", c, waits)
-		}
-		if s.take(0); c.fence != 0 && len(s.blocks) > 1 { // a caller may give up between the two calls
-			t.Error("a block is made beside an abandoned command")
 		}
 	}
 	s := NewSession(group{&node{}}, 1<<20, nil, nil)

@@ -28,7 +28,6 @@ type node struct {
 	attempts [][]byte
 	sessions wire.SessionID
 	repeats  bool
-	fences   bool
 	latency  time.Duration
 	drift    time.Duration // added to the latency with each attempt
 }
@@ -38,7 +37,6 @@ type group struct{ *node }
 
 func (g group) Reachable() error    { return nil }
 func (g group) Leader() wire.NodeID { return g.node.Leader(1) }
-func (g group) Fences() bool        { return g.fences }
 func (g group) Spacing() int64      { return int64(time.Millisecond) }
 
 // hangs is a script entry for an attempt that is never completed. Another node takes over a second later.
@@ -240,35 +238,13 @@ func TestReturningCallersShareABlock(t *testing.T) {
 	})
 }
 
-// A caller that has given up on a command, and then overwrites its effect, must not be overwritten in turn. The first
-// command may still be resent, because it shares a block with a caller that waits.
-func TestAbandonedCommandKeepsItsPlace(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := &node{stopping: make(chan struct{}), script: []wire.Status{hangs}, latency: time.Millisecond}
-		s := NewSession(group{n}, 1<<20, nil, new(aligned.Uint64))
-		var patient sync.WaitGroup
-		patient.Go(func() { _, _ = s.Do(t.Context(), []byte("patient")) })
-		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-		defer cancel()
-		if _, err := s.Do(ctx, []byte("older")); !errors.Is(err, api.ErrUnknown) {
-			t.Fatal(err)
-		}
-		if _, err := s.Do(t.Context(), []byte("newer")); err != nil {
-			t.Fatal(err)
-		}
-		patient.Wait()
-		if len(n.attempts) != 3 || !bytes.Contains(n.attempts[1], []byte("older")) {
-			t.Errorf("the blocks were sent in this order: %q", n.attempts)
-		}
-	})
-}
-
-// With fences, the later command must not wait for the abandoned one. If it overtakes their block, the caller that still
+// A caller that has given up on a command, and then overwrites its effect, must not be overwritten in turn.
+// The later command must not wait for the abandoned one. If it overtakes their block, the caller that still
 // waits must get its command executed in another, without the abandoned one.
 func TestAbandonedCommandIsFenced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &node{stopping: make(chan struct{}), script: []wire.Status{hangs, wire.StatusOK, wire.StatusExpired},
-			latency: time.Millisecond, fences: true}
+			latency: time.Millisecond}
 		s := NewSession(group{n}, 1<<20, nil, new(aligned.Uint64))
 		patient := make(chan error, 1)
 		go func() {

@@ -32,8 +32,6 @@ type Group interface {
 	Reachable() error
 	// Leader returns the leader, or 0.
 	Leader() wire.NodeID
-	// Fences reports whether every member supports blocks with a fence.
-	Fences() bool
 	// Spacing returns the shortest time between two batches on this node, in nanoseconds.
 	Spacing() int64
 	// Propose passes an encoded block to the leader. The caller keeps its reference, and must not change the block. If
@@ -333,7 +331,7 @@ func (s *Session) holdBack(now int64) int64 {
 		!s.learned && commands > s.portion.Commands() ||
 		s.portion.Expect(commands) > wire.SessionReplyBytesMax*3/4
 	switch {
-	case len(s.queue) == 0, len(s.blocks) > 0 && (crowded || s.id == 0 || s.cannotFence()):
+	case len(s.queue) == 0, len(s.blocks) > 0 && (crowded || s.id == 0):
 		return int64(checkInterval)
 	case s.full():
 		return 0
@@ -349,16 +347,12 @@ func (s *Session) holdBack(now int64) int64 {
 // needsFence reports whether a new block needs s.fence. It does not if it acknowledges all that is below. mu must be held.
 func (s *Session) needsFence() bool { return len(s.blocks) > 0 && s.blocks[0].first < s.fence }
 
-// cannotFence reports whether new blocks must wait until they need no fence, because a member may run an older build. mu
-// must be held.
-func (s *Session) cannotFence() bool { return s.needsFence() && !s.group.Fences() }
-
 // take adds a block to s.blocks. It has commands from the queue or, if there is no session, opens one. If the reply to
 // that is lost, the session stays unused until the group evicts it.
 func (s *Session) take(now int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.queue) == 0 || s.cannotFence() {
+	if len(s.queue) == 0 {
 		return // callers have just given up
 	}
 	if s.id == 0 {

@@ -31,8 +31,6 @@ type Links interface {
 	// Delivered returns the bytes that a peer has confirmed, and ClientBytes the bytes sent to clients.
 	Delivered(peer wire.NodeID) int64
 	ClientBytes() uint64
-	// ReadsSpeed reports whether the peer's build is known to read reports.
-	ReadsSpeed(peer wire.NodeID) bool
 	// Reconnect drops the data that is on its way to a peer, and reports whether the transport can do that.
 	Reconnect(peer wire.NodeID) bool
 }
@@ -186,12 +184,9 @@ func (w *Watch) voters() (peers []wire.NodeID, quorum int) {
 	return w.peers, w.n.Quorums.Of(len(members.Members)).Accept
 }
 
-// report sends a report to a peer whose build reads it.
+// report sends a report to a peer.
 func (w *Watch) report(to wire.NodeID) {
 	n := w.n
-	if !w.links.ReadsSpeed(to) {
-		return
-	}
 	w.mu.Lock()
 	r := w.judge.Report(to, n.Now())
 	w.mu.Unlock()

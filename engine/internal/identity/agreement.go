@@ -17,13 +17,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// This file compares descriptors (the settings that all nodes must share) during the handshake. It also decides when to
-// refuse older builds, which send no descriptor.
-//
-// A cluster is called native if it has used descriptors since its bootstrap. A native cluster refuses older builds from
-// its first vote on, so its log may hold entries that they would misread. A node with a new directory assumes that its
-// cluster is native until a peer shows otherwise. A cluster that is not native accepts older builds until every member
-// has been upgraded.
+// This file compares descriptors (the settings that all nodes must share) during the handshake.
 
 // Agreement is what a node knows about the descriptor of its cluster. After Open, Registry.mu guards it.
 type Agreement struct {
@@ -36,32 +30,20 @@ type Agreement struct {
 	Log     *slog.Logger // may be nil
 	// Reconnect repeats the handshakes with all members, and with the given peers. It may be nil.
 	Reconnect func(peers []wire.NodeID)
-	// MarkLog durably adds or removes the mark that makes builds without descriptors refuse the log. It may be nil.
-	MarkLog func(refuse bool) error
+	// MarkLog durably makes the releases that read no level refuse the log. It may be nil.
+	MarkLog func() error
 
-	peers      map[wire.NodeID]bool   // for each admitted peer, whether it has a descriptor
+	peers      map[wire.NodeID]bool   // the admitted peers
 	offers     map[wire.NodeID]Levels // for each admitted peer, the result of offerOf
 	mismatches map[wire.NodeID]seenMismatch
 	tooOld     string                 // why this build is too old for its cluster, or ""
 	levels     atomic.Pointer[Levels] // the stored levels, once no connection is left from lower ones
-	readsSpeed sync.Map               // for each peer, whether it last presented speedKey
 
 	schema         string // the digest of the build's schemas, or "" if it has none
 	stage          Stage  // of this build, if it has schemas
 	warnedOfSchema bool
 	stages         sync.Map // for each peer, the Stage that it last presented
 	schemaless     sync.Map // for each peer, whether it last presented no digest
-}
-
-const nativeKey = "native"
-
-// speedKey announces that a build reads Speed frames. They leave no trace on disk, so they need no level.
-const speedKey = "speed"
-
-// ReadsSpeed reports whether a peer's build reads Speed frames. It is safe for concurrent use.
-func (a *Agreement) ReadsSpeed(peer wire.NodeID) bool {
-	reads, _ := a.readsSpeed.Load(peer)
-	return reads == true
 }
 
 // Mismatch is a setting in which a peer differs from a node.
@@ -111,7 +93,7 @@ func (b *Registry) describe(fresh bool) {
 		return
 	}
 	if b.own.starts == 1 {
-		b.own.native = fresh || a.Stored.Restored
+		b.own.withDescriptor = fresh || a.Stored.Restored
 	}
 	if a.Amended { // Drop the permission to vote, because the peers that gave it had the same wrong settings.
 		b.own.cleared = b.c.RecoveryQuorum == 0
@@ -124,15 +106,12 @@ func (b *Registry) describe(fresh bool) {
 // publishDescriptor updates what this node tells its peers. If stale is set, those that it has admitted must see that too.
 func (b *Registry) publishDescriptor(stale bool) {
 	a := b.c.Descriptor
-	b.details = a.present().With(restoredKey, yes(a.Stored.Restored)).With(nativeKey, yes(b.own.native))
+	b.details = a.present().With(restoredKey, yes(a.Stored.Restored))
 	if stale && len(a.peers) > 0 && a.Reconnect != nil {
 		a.Reconnect(slices.Collect(maps.Keys(a.peers)))
 	}
 	a.publishLevels()
 }
-
-// described reports whether the peer has presented a descriptor.
-func described(s transport.Standing) bool { return s.Details.Get(Mode.Key()) != "" }
 
 // admitSettings completes a handshake after decision d. If the peer is admitted, it saves the settings that this node
 // takes from the peer. It returns the final verdict.
@@ -143,7 +122,7 @@ func (b *Registry) admitSettings(d *decision, s transport.Standing) error {
 	}
 	a.noteMismatch(peer, d.mismatch)
 	b.noteTooOld(d, s)
-	if !described(s) || d.differs {
+	if d.differs {
 		delete(a.peers, peer)
 	} else if d.foreign(s) { // the member may still be connected, so its offer stays
 		return d.verdict
@@ -153,13 +132,16 @@ func (b *Registry) admitSettings(d *decision, s transport.Standing) error {
 		return d.verdict
 	}
 	if !b.stranger(d.v) {
+		was := a.Stored.Level
 		if err := b.agreeWith(s); err != nil {
 			return err
 		}
+		if a.missedRise(was, s) {
+			return errLevelRose
+		}
 	}
-	a.peers[peer] = described(s)
+	a.peers[peer] = true
 	a.offers[peer] = a.offerOf(peer, s.Details)
-	a.readsSpeed.Store(peer, s.Details.Get(speedKey) != "")
 	return nil
 }
 
@@ -173,14 +155,10 @@ func (a *Agreement) noteMismatch(peer wire.NodeID, m *Mismatch) {
 	}
 }
 
-// compare returns an error if the peer's descriptor differs from this node's, or is missing although it is required.
+// compare returns an error if the peer's build or descriptor does not fit this node's.
 func (st *state) compare(v view, s transport.Standing) (*Mismatch, error) {
-	if !described(s) {
-		if st.refusesOlderBuilds(v.stored) {
-			return nil, transport.Refuse(transport.RejectVersion,
-				"node %d runs a build that does not compare settings, which this cluster requires: upgrade it", v.peer)
-		}
-		return nil, nil
+	if err := checkBuild(v.peer, s); err != nil {
+		return nil, err
 	}
 	if err := checkSupport(v.peer, s.Details, v.stored); err != nil && (!st.empty || v.stored.Restored) {
 		return nil, err
@@ -208,10 +186,6 @@ func (st *state) compare(v view, s transport.Standing) (*Mismatch, error) {
 	return &m, transport.Refuse(transport.RejectSettings, "%s: %s", m.Difference(), m.Remedy())
 }
 
-func (st *state) refusesOlderBuilds(stored Stored) bool {
-	return stored.Required || stored.Restored || (st.own.native || stored.Level > 0) && !st.empty
-}
-
 // takesOrigin reports whether this node adopts the peer's origin, which identifies the backup that the cluster started
 // from. A node without data cannot know the origin, so it takes it from a peer that has data. A peer that was restored
 // from a backup but has never voted does not qualify. Otherwise the empty nodes could outvote the only node that has
@@ -235,6 +209,7 @@ func (b *Registry) agreeWith(s transport.Standing) error {
 	stored.Descriptor[Members], stored.Descriptor[Origin] = own[Members], own[Origin]
 	stored.Descriptor[Lease] = own[Lease]
 	stored = stored.withLevels(b.levelsWith(stored, s, a.Supported()))
+	stored.Level = max(stored.Level, a.floor(b.node))
 	if theirs[StateMachine] != "" {
 		stored.Fill(own, StateMachine)
 	}
@@ -243,48 +218,29 @@ func (b *Registry) agreeWith(s transport.Standing) error {
 	}
 	stale := a.Own[Origin] != "" && a.Own[Origin] != own[Origin] || a.Levels() != stored.levels()
 	a.Own = own
-	var err error
-	if native := s.Details.Get(nativeKey) != ""; native && !b.own.native && hasData(s) ||
-		!native && b.own.native && b.empty {
-		err = b.put(func(r *record) { r.native = native })
-		stale = stale || err == nil
-	}
-	if err == nil {
-		err = b.markLog(stored)
-		// An earlier build has stored the level without the mark. On a full disk, the next handshake tries again.
-		if vfs.IsFull(err) && !b.own.native && stored.Level > 0 {
-			err = nil
-		}
-	}
 	b.publishDescriptor(stale)
-	return err
+	return nil
 }
 
-// markLog keeps builds without descriptors from opening the log, if the cluster is native or has a level. They do not read
-// the level, so they would misread the log's entries, or call them corrupt and advise a repair.
-func (b *Registry) markLog(s Stored) error {
-	a := b.c.Descriptor
-	if a.MarkLog == nil || b.closed {
-		return nil
-	}
-	return a.MarkLog(b.own.native || s.Level > 0)
-}
-
-// store saves s. If the level rises, it marks the log first.
+// store is like Agreement.store, but fails once the node is closed.
 func (b *Registry) store(s Stored) error {
-	a := b.c.Descriptor
+	if b.closed && s != b.c.Descriptor.Stored {
+		return errors.New("engine: the node is closed")
+	}
+	return b.c.Descriptor.store(b.c.FS, s)
+}
+
+// store saves s. Before the directory gets its first level, it marks the log.
+func (a *Agreement) store(fsys vfs.FS, s Stored) error {
 	if s == a.Stored {
 		return nil
 	}
-	if b.closed {
-		return errors.New("engine: the node is closed")
-	}
-	if s.Level > a.Stored.Level {
-		if err := b.markLog(s); err != nil {
+	if a.Stored.Level == 0 && s.Level > 0 && a.MarkLog != nil {
+		if err := a.MarkLog(); err != nil {
 			return err
 		}
 	}
-	err := s.Write(b.c.FS, a.Dir)
+	err := s.Write(fsys, a.Dir)
 	if err == nil {
 		a.Stored = s
 	}
@@ -322,22 +278,21 @@ func (b *Registry) Mismatches() (list []Mismatch) {
 	return list
 }
 
-// AllDescribed reports whether this node is one of members, and has admitted each of the others with a descriptor.
-func (b *Registry) AllDescribed(members []wire.NodeID) bool {
+// AllAdmitted reports whether this node is one of members, and has admitted each of the others.
+func (b *Registry) AllAdmitted(members []wire.NodeID) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Contains(members, b.c.Node) &&
 		!slices.ContainsFunc(members, func(id wire.NodeID) bool { return id != b.c.Node && !b.c.Descriptor.peers[id] })
 }
 
-// RequireDescriptor durably records that every member has the descriptor. From then on, older builds are refused.
-func (b *Registry) RequireDescriptor() error {
+// StoreName stores the state machine's name on a node without peers, where no handshake can confirm it.
+func (b *Registry) StoreName() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	a := b.c.Descriptor
 	s := a.Stored
-	s.Required = s.Required || !b.own.native
-	if len(a.peers) == 0 { // without peers, there is no node to confirm the state machine's name, so store it now
+	if len(a.peers) == 0 {
 		s.Fill(a.Own, StateMachine)
 	}
 	return b.store(s)
@@ -348,20 +303,4 @@ func (b *Registry) InitialMembers() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.c.Descriptor.Own[Members]
-}
-
-// RefusesOlderBuilds reports whether this node rejects peers that send no descriptor.
-func (b *Registry) RefusesOlderBuilds() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.refusesOlderBuilds(b.c.Descriptor.Stored)
-}
-
-// Native reports whether the cluster has used descriptors since its bootstrap. A node without data only assumes this at
-// first. Its answer becomes certain once it has admitted the given number of peers. The caller must choose that number
-// so that those peers and this node form a majority.
-func (b *Registry) Native(peers int) (native, certain bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.own.native, !b.own.native || !b.empty || len(b.c.Descriptor.peers) >= peers
 }

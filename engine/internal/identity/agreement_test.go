@@ -6,11 +6,11 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -24,6 +24,7 @@ func from(origin string) func(*Config) {
 		d := usual
 		d[Origin] = origin
 		c.Descriptor = &Agreement{Dir: "data", Own: d, Stored: Stored{Descriptor: d, Restored: origin != NoOrigin}}
+		c.Descriptor.Stored.Level = feature.Lowest
 	}
 }
 
@@ -50,38 +51,6 @@ func TestOrigins(t *testing.T) {
 	}
 }
 
-// TestBuildsWithoutDescriptor checks when a node accepts a peer whose build sends no descriptor. Refusing such a peer
-// too early would break a rolling upgrade. Accepting it after the upgrade would let it take part with unchecked
-// settings, and with a log that it misreads.
-func TestBuildsWithoutDescriptor(t *testing.T) {
-	w, members := newTestNet(t), []wire.NodeID{1, 2, 3}
-	old := w.start("old", 3, nil, nil)
-	a, b := w.start("a", 1, nil, from(NoOrigin)), w.start("b", 2, nil, from(NoOrigin))
-	w.meet(a, b)
-	a.Voted()
-	w.together(a, old, false) // the cluster has never had an older build
-
-	a, b = w.start("a", 1, nil, from(NoOrigin)), w.start("b", 2, nil, from(NoOrigin))
-	old = w.start("old", 3, nil, nil)
-	w.meet(a, b, old)
-	a.Voted()
-	w.together(a, old, true)
-	if native, _ := a.Native(1); native || a.AllDescribed(members) {
-		t.Error("node 1 overlooks the older build")
-	}
-	if p, _ := vfs.ReadSmall(a.disk, "data/standing", recordMax); !strings.HasPrefix(string(p), "paxbench-standing 1\n") {
-		t.Errorf("node 1 cannot be rolled back:\n%s", p)
-	}
-	w.together(a, w.start("upgraded", 3, old.disk, from(NoOrigin)), true)
-	if !a.AllDescribed(members) || a.RequireDescriptor() != nil {
-		t.Fatal("every member has the descriptor, but node 1 does not require it")
-	}
-	w.together(a, w.start("rolled back", 3, old.disk, nil), false)
-	if a.Check(3, transport.Standing{}) == nil {
-		t.Error("a build without identities was accepted")
-	}
-}
-
 // The level must stay low while a member's build lacks the next one, or the cluster could not roll back. Once any node has
 // raised it, its peers must store it before they hear that node, and must refuse the older build.
 func TestLevel(t *testing.T) {
@@ -92,7 +61,7 @@ func TestLevel(t *testing.T) {
 	b.Voted()
 	older := func(p *testNode) error {
 		s := c.IdentityFor(p.id, p.Own())
-		s.Details = usual.details()
+		s.Details = usual.details().With(supportsKey, number(feature.Lowest))
 		return p.Check(3, s)
 	}
 	if err := older(a); err != nil || a.RaiseLevel(members, noLimit) {
@@ -109,14 +78,14 @@ func TestLevel(t *testing.T) {
 	low := w.start("low", 1, nil, from(NoOrigin))
 	low.Voted()
 	w.meet(fresh, low, w.start("low too", 2, nil, from(NoOrigin)))
-	if fresh.c.Descriptor.Level() != 0 || low.c.Descriptor.Level() != 0 {
+	if fresh.c.Descriptor.Level() != feature.Lowest || low.c.Descriptor.Level() != feature.Lowest {
 		t.Errorf("an empty node has level %d, and its peer has %d", fresh.c.Descriptor.Level(), low.c.Descriptor.Level())
 	}
 }
 
-// A cluster must rise to the highest level that all members support, even if this build supports more. A node that is still
-// joining does not hold the level back, but must be disconnected, or it would receive entries that it cannot execute.
-func TestLevelBetween(t *testing.T) {
+// A node that is still joining does not hold the level back, but must be disconnected, or it would receive entries that it
+// cannot execute.
+func TestRiseLeavesJoinerBehind(t *testing.T) {
 	w, members := newTestNet(t), []wire.NodeID{1, 2}
 	a, b, c := w.start("a", 1, nil, from(NoOrigin)), w.start("b", 2, nil, from(NoOrigin)), w.start("c", 3, nil, from(NoOrigin))
 	w.meet(a, b, c)
@@ -128,10 +97,10 @@ func TestLevelBetween(t *testing.T) {
 		s.Details = usual.details().With(supportsKey, number(supports))
 		return a.Check(p.id, s)
 	}
-	if present(b, Level-1) != nil || present(c, 0) != nil || a.RaiseLevel(members, noLimit) || a.c.Descriptor.Level() != Level-1 {
+	if present(b, Level) != nil || present(c, Level-1) != nil || !a.RaiseLevel(members, noLimit) {
 		t.Fatalf("the level is %d", a.c.Descriptor.Level())
 	}
-	if !slices.Contains(parted, 3) || present(c, 0) == nil || present(b, Level-1) != nil {
+	if !slices.Contains(parted, 3) || present(c, Level-1) == nil || present(b, Level) != nil {
 		t.Errorf("disconnected %v, or admits the wrong node", parted)
 	}
 }
@@ -145,7 +114,7 @@ func TestHold(t *testing.T) {
 	a, b := w.start("a", 1, nil, build(false)), w.start("b", 2, nil, build(true))
 	w.meet(a, b)
 	for _, n := range []*testNode{a, b} {
-		if n.Voted(); n.RaiseLevel(members, noLimit) || n.c.Descriptor.Levels() != (Levels{}) {
+		if n.Voted(); n.RaiseLevel(members, noLimit) || n.c.Descriptor.Levels() != (Levels{Level: feature.Lowest}) {
 			t.Errorf("node %d has %+v", n.id, n.c.Descriptor.Levels())
 		}
 	}
@@ -173,10 +142,10 @@ func TestJoiningNodeSpellsMajority(t *testing.T) {
 
 // TestFormats checks that the sample files stay readable, and that a damaged or newer descriptor is not used.
 func TestFormats(t *testing.T) {
-	if r, err := read(vfs.OS(), "testdata/standing"); err != nil || !r.native || r.starts != 12 {
+	if r, err := read(vfs.OS(), "testdata/standing"); err != nil || !r.withDescriptor || r.starts != 12 {
 		t.Errorf("got %+v, %v", r, err)
 	}
-	if s, err := ReadDescriptor(vfs.OS(), "testdata"); err != nil || s != (Stored{Descriptor: usual, Required: true}) {
+	if s, err := ReadDescriptor(vfs.OS(), "testdata"); err != nil || s != (Stored{Descriptor: usual, required: true}) {
 		t.Errorf("got %+v, %v", s, err)
 	}
 	if s, err := ReadDescriptor(vfs.OS(), "testdata/2"); err != nil || s.Level != 1 || s.Descriptor[Learn] != "one" {
@@ -185,7 +154,7 @@ func TestFormats(t *testing.T) {
 	if s, err := ReadDescriptor(vfs.OS(), "testdata/3"); err != nil || s.Level != 2 || s.Version != 7 {
 		t.Errorf("got %+v, %v", s, err)
 	}
-	if s, err := ReadDescriptor(vfs.OS(), "testdata/settled"); err != nil || s.Level != 3 || !s.Settled {
+	if s, err := ReadDescriptor(vfs.OS(), "testdata/settled"); err != nil || s.Level != 3 || !s.settled {
 		t.Errorf("the settled descriptor: %+v, %v", s, err)
 	}
 	sample, _ := os.ReadFile("testdata/descriptor")
@@ -197,58 +166,6 @@ func TestFormats(t *testing.T) {
 		if _, err := ReadDescriptor(vfs.OS(), dir); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
-	}
-}
-
-// TestLogIsMarked checks that a node marks its log as unreadable by older builds, but only in a cluster that has never
-// run one, or whose level has risen. There they would misread an unmarked log. In any other cluster, the mark would
-// prevent the downgrade of a node that joined during a rolling upgrade.
-func TestLogIsMarked(t *testing.T) {
-	w, marked := newTestNet(t), false
-	a := w.start("a", 1, nil, func(c *Config) {
-		from(NoOrigin)(c)
-		c.Descriptor.MarkLog = func(native bool) error { marked = native; return nil }
-	})
-	if w.meet(a, w.start("b", 2, nil, from(NoOrigin))); !marked {
-		t.Error("the log is not marked in a new cluster")
-	}
-	if w.meet(a, w.start("old", 3, nil, nil)); marked {
-		t.Error("the log is still marked in a cluster with an older build")
-	}
-	a.Voted()
-	if !a.RaiseLevel([]wire.NodeID{1}, noLimit) || !marked { // a single node has no handshake after the rise
-		t.Errorf("at level %d, the log is marked: %v", a.c.Descriptor.Levels().Level, marked)
-	}
-}
-
-// TestLogIsMarkedOnFullDisk checks that a node does not take on a level before it has marked its log. A node that reached
-// its level under a build that set no mark still admits its peers.
-func TestLogIsMarkedOnFullDisk(t *testing.T) {
-	w := newTestNet(t)
-	var full error
-	a := w.start("a", 1, nil, func(c *Config) {
-		from(NoOrigin)(c)
-		c.Descriptor.MarkLog = func(bool) error { return full }
-	})
-	b, old := w.start("b", 2, nil, from(NoOrigin)), w.start("old", 3, nil, nil)
-	for _, n := range []*testNode{a, b} {
-		w.meet(n, old)
-		n.Voted()
-	}
-	b.RaiseLevel([]wire.NodeID{2}, noLimit)
-	admit := func() error { return a.Check(2, b.IdentityFor(1, a.Own())) }
-
-	full = syscall.ENOSPC
-	if err := admit(); err == nil || a.c.Descriptor.Level() != 0 {
-		t.Errorf("without the mark, the node is at level %d: %v", a.c.Descriptor.Level(), err)
-	}
-	full = nil
-	if err := admit(); err != nil || a.c.Descriptor.Level() != Level {
-		t.Fatalf("with the mark, the node is at level %d: %v", a.c.Descriptor.Level(), err)
-	}
-	full = syscall.ENOSPC
-	if err := admit(); err != nil {
-		t.Errorf("the node refuses a peer of its own level: %v", err)
 	}
 }
 
@@ -288,13 +205,13 @@ func TestRecoveringNodeIsNotAdded(t *testing.T) {
 	}
 }
 
-// A copied directory does not count its start. If its second start were taken for the first, it would forget that its
-// cluster is native. An empty node that hears both answers then reconnects for ever.
-func TestCopyAfterFirstRunStaysNative(t *testing.T) {
+// A copied directory does not count its start. If its second start were taken for the first, it would forget that it
+// was created with a descriptor.
+func TestCopyAfterFirstRunKeepsItsVersion(t *testing.T) {
 	w := newTestNet(t)
 	first := w.start("a", 1, nil, from(NoOrigin))
 	second := w.start("a", 1, copiedDisk{first.disk.(*vfs.Mem)}, from(NoOrigin))
-	if !second.copied || !second.own.native {
-		t.Errorf("copied: %v, native: %v", second.copied, second.own.native)
+	if !second.copied || !second.own.withDescriptor {
+		t.Errorf("copied: %v, with a descriptor: %v", second.copied, second.own.withDescriptor)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -66,7 +67,6 @@ func on(f func(*Registry) bool) func(*situation) bool {
 
 func confirmed(x *situation) { x.own.confirmed = true }
 func noUUID(x *situation)    { x.own.uuid = 0 }
-func isNative(x *situation)  { x.own.native = true }
 func notHeard(x *situation)  { x.s = transport.Standing{} }
 func refused(x *situation)   { edit(func(b *Registry) { b.refused[2] = true })(x) }
 
@@ -80,7 +80,7 @@ func TestPollingClauses(t *testing.T) {
 		"neither has a UUID": noUUID,
 		"unverified":         all(peerHas(ownUUID), isEmpty, func(x *situation) { x.own.cleared = false }),
 	}, changes{
-		"same UUID": peerHas(ownUUID), "older build": notHeard, "refused": refused,
+		"same UUID": peerHas(ownUUID), "not heard": notHeard, "refused": refused,
 		"cleared":   all(peerHas(ownUUID), isEmpty),
 		"has voted": all(peerHas(ownUUID), func(x *situation) { x.own.cleared = false }),
 		"joining":   all(peerHas(ownUUID), isEmpty, isJoining, func(x *situation) { x.own.cleared = false }),
@@ -126,8 +126,7 @@ func TestLearningClauses(t *testing.T) {
 		"open":    func(x *situation) { x.own.confirmed = false },
 		"unsaved": all(cannotSave, edit(func(b *Registry) { b.learned = record{uuid: otherUUID} })),
 	})
-	vary(t, "awaits a UUID", on((*Registry).AwaitsUUID), all(noUUID, isNative), nil,
-		changes{"not native": func(x *situation) { x.own.native = false }})
+	vary(t, "awaits a UUID", on((*Registry).AwaitsUUID), noUUID, nil, changes{"has one": func(x *situation) { x.own.uuid = ownUUID }})
 	vary(t, "confirms", on(func(b *Registry) bool { uuid, _ := b.Next([]wire.NodeID{3, 2}); return uuid != 0 }),
 		func(x *situation) { x.heard[3] = answerOf(3, 0) }, nil, changes{
 			"refused": refused, "last lacks it": peerHas(0),
@@ -137,16 +136,17 @@ func TestLearningClauses(t *testing.T) {
 
 func TestAgreementClauses(t *testing.T) {
 	agreement := func(f func(*Agreement)) func(*situation) { return edit(func(b *Registry) { f(b.c.Descriptor) }) }
-	says := func(origin string, native bool, level int) func(*situation) {
+	says := func(origin string, level int) func(*situation) {
 		return func(x *situation) {
 			d := usual
 			d[Origin] = origin
-			x.s.Details = d.details().With(nativeKey, yes(native)).With(levelKey, number(level)).With(supportsKey, "1")
+			x.s.Details = d.details().With(levelKey, number(level)).With(supportsKey, number(Level))
 		}
 	}
 	admitted := agreement(func(a *Agreement) { a.peers[2] = true })
-	plain, native := says(NoOrigin, false, 0), says(NoOrigin, true, 0)
-	recordFails := edit(func(b *Registry) { failWrites(b, "standing") })
+	plain := says(NoOrigin, 0)
+	noLevel := agreement(func(a *Agreement) { a.Stored.Level = 0 })
+	atLowest := agreement(func(a *Agreement) { a.Stored.Level = feature.Lowest; a.publishLevels() })
 	agrees := func(observe func(*Registry, *bool)) func(*situation) bool {
 		return func(x *situation) (seen bool) {
 			b := x.registry()
@@ -156,39 +156,26 @@ func TestAgreementClauses(t *testing.T) {
 		}
 	}
 	reconnects := agrees(func(b *Registry, seen *bool) { b.c.Descriptor.Reconnect = func([]wire.NodeID) { *seen = true } })
-	vary(t, "reconnects", reconnects, all(admitted, native), changes{
-		"new level":                          says(NoOrigin, false, 1),
-		"new origin":                         all(isEmpty, says("a", false, 0)),
-		"new level, though the record fails": all(says(NoOrigin, true, 1), recordFails),
+	vary(t, "reconnects", reconnects, all(admitted, atLowest, says(NoOrigin, Level)), changes{
+		"new origin": all(isEmpty, says("a", feature.Lowest)),
 	}, changes{
-		"no peers": func(x *situation) { x.edits = nil }, "nothing new": plain, "already native": isNative,
-		"empty peer": peerIs(empty), "record fails": recordFails,
-		"voted as native": all(plain, isNative), "empty and native": all(isEmpty, isNative),
-		"empty and not native": all(isEmpty, plain),
-		"first origin":         all(plain, agreement(func(a *Agreement) { a.Own[Origin] = "" })),
+		"no peers": func(x *situation) { x.edits = nil }, "nothing new": plain, "empty peer": peerIs(empty),
+		"first origin": all(plain, agreement(func(a *Agreement) { a.Own[Origin] = "" })),
 	})
-	marks := agrees(func(b *Registry,
-		seen *bool) {
-		b.c.Descriptor.MarkLog = func(bool) error { *seen = true; return nil }
+	marks := agrees(func(b *Registry, seen *bool) {
+		b.c.Descriptor.MarkLog = func() error { *seen = true; return nil }
 	})
-	vary(t, "marks the log", marks, plain, nil,
-		changes{"closed": edit((*Registry).Close), "record fails": all(native, recordFails)})
+	vary(t, "marks the log", marks, all(plain, noLevel), nil, changes{"closed": edit((*Registry).Close), "has a level": atLowest})
 
-	counts := func(x *situation) bool { b := x.registry(); _ = b.Check(2, x.s); return b.AllDescribed(members) }
-	vary(t, "peer stays described", counts, all(admitted, plain, peerHas(otherUUID), neverMet), nil, changes{
-		"other origin": says("a", false, 0), "older build": func(x *situation) { x.s.Details = "" },
+	counts := func(x *situation) bool { b := x.registry(); _ = b.Check(2, x.s); return b.AllAdmitted(members) }
+	vary(t, "peer stays admitted", counts, all(admitted, plain, peerHas(otherUUID), neverMet), nil, changes{
+		"other origin": says("a", 0), "older build": func(x *situation) { x.s.Details = "" },
 	})
-	vary(t, "all described", on(func(b *Registry) bool { return b.AllDescribed(members) }), admitted, nil,
+	vary(t, "all admitted", on(func(b *Registry) bool { return b.AllAdmitted(members) }), admitted, nil,
 		changes{"non-member": edit(func(b *Registry) { b.c.Node = 3; b.c.Descriptor.peers[1] = true })})
 	vary(t, "may be added", func(x *situation) bool { return x.registry().CheckNew(2, x.s) == nil },
 		all(plain, peerIs(suspect)),
 		nil, changes{"non-member": voters(3, 1, 3)})
-	vary(t, "stays required", on(func(b *Registry) bool { return b.RequireDescriptor() == nil && b.c.Descriptor.Stored.Required }),
-		all(isNative, agreement(func(a *Agreement) { a.Stored.Required = true })), nil, nil)
-	vary(t, "unsure whether native", on(func(b *Registry) bool { _, certain := b.Native(1); return !certain }),
-		all(isNative, isEmpty), nil,
-		changes{"voted": hasVoted, "admitted a peer": admitted,
-			"not native": func(x *situation) { x.own.native = false }})
 	supported := agreement(func(a *Agreement) { a.offers[2] = a.Supported() })
 	vary(t, "level raised", on(func(b *Registry) bool { return b.RaiseLevel(members, noLimit) }), supported, nil, changes{
 		"empty": isEmpty, "non-member": edit(func(b *Registry) { b.c.Node = 3; b.c.Descriptor.offers[1] = Levels{Level: Level} })})
@@ -204,12 +191,10 @@ func TestAgreementClauses(t *testing.T) {
 		return seen
 	}), all(supported, admitted), nil, changes{"descriptor fails": edit(func(b *Registry) { failWrites(b, "descriptor") })})
 
-	invites := peerIs(flagInvites)
-	vary(t, "invited by any frame", on(func(b *Registry) bool { return b.Invited(2, 0, 0) }), plain, nil, changes{
-		"build invites": invites, "native cluster": native,
-		"descriptor fails": all(says(NoOrigin, false, 1), edit(func(b *Registry) { failWrites(b, "descriptor") })),
+	vary(t, "invited", on(func(b *Registry) bool { return b.Invited(2, invitation(1, ownUUID), 0) }), plain, nil, changes{
+		"descriptor fails": all(noLevel, edit(func(b *Registry) { failWrites(b, "descriptor") })),
+		"other UUID":       peerHas(otherUUID),
 	})
-	vary(t, "invited", on(func(b *Registry) bool { return b.Invited(2, 1, 0) }), all(native, invites), nil, nil)
 }
 
 // TestMismatchesAreBounded checks that a mismatch is forgotten once it is corrected or old, and that refused peers cannot
@@ -234,12 +219,9 @@ func TestStartClauses(t *testing.T) {
 		"counted": func(x *situation) { x.uncounted = false }, "copy": func(x *situation) { x.copied = true }})
 	vary(t, "review counts", on(func(b *Registry) bool { b.toReview(); return b.own.starts == 3 }), uncounted, nil,
 		changes{"counted": func(x *situation) { x.uncounted = false }})
-	vary(t, "counts for an older build", on(func(b *Registry) bool {
-		b.IdentityFor(1, transport.Standing{}) // its own ID, which is no peer
-		was := b.unjudged
-		b.IdentityFor(2, transport.Standing{})
-		return was && !b.unjudged
-	}), func(x *situation) { x.unjudged = true }, nil, nil)
+	vary(t, "counts for v0.2.0", func(x *situation) bool { return !x.decide().unjudged },
+		all(peerIs(judges), func(x *situation) { x.unjudged = true; x.v.described = true }), nil,
+		changes{"no verdict": peerIsNot(judges), "older copy": peerIs(transport.Older)})
 	vary(t, "cleared by a vote", on(func(b *Registry) bool { b.Voted(); return b.own.cleared }), asIs,
 		changes{"no identity file": func(x *situation) { x.own.cleared, x.older = false, true }}, nil)
 	reason := func(x *situation) { x.own.recoveryReason = "why" }
@@ -276,7 +258,7 @@ func TestOpenClauses(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := w.start("", 1, disk, func(c *Config) { from("a")(c); c.Home, c.Loading = home, true })
-	if p.copied || p.uncounted || !p.own.native {
+	if p.copied || p.uncounted || !p.own.withDescriptor {
 		t.Errorf("first start on a restored directory: %+v", p.state)
 	}
 	failWrites(p.Registry, "")

@@ -144,13 +144,12 @@ func TestWhenACopyIsTrusted(t *testing.T) {
 	}
 }
 
-// TestOnlyASavedInvitationCounts checks that a node neither votes on an invitation that a crash would undo, nor takes the
-// frame of an older build for proof that it is no voter.
+// TestOnlyASavedInvitationCounts checks that a node does not vote on an invitation that a crash would undo.
 func TestOnlyASavedInvitationCounts(t *testing.T) {
 	vary(t, "newly invited", on(func(b *Registry) bool {
-		return b.Invited(2, invitation(1, ownUUID, b.heard[2]), 1) && b.NewlyInvited()
-	}), peerIs(flagInvites), nil, changes{
-		"older build": peerIsNot(flagInvites),
+		return b.Invited(2, invitation(1, ownUUID), 1) && b.NewlyInvited()
+	}), asIs, nil, changes{
+		"not heard":   notHeard,
 		"cannot save": edit(func(b *Registry) { failWrites(b, "standing") }),
 	})
 }

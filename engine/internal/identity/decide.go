@@ -44,6 +44,7 @@ func decide(st state, v view, s transport.Standing) decision {
 	d.checkClaim(s)
 	if v.described {
 		d.mismatch, d.verdict = d.compare(v, s)
+		d.countForOldBuild(s)
 	}
 	// A peer with different settings is rejected before checkPeer, so that its claims about this node have no effect. A
 	// peer with a different cluster UUID does reach checkPeer, because the UUID is the more useful reason to report.
@@ -65,23 +66,6 @@ func (d *decision) put(change func(*record)) error {
 }
 
 func (d *decision) checkPeer(peer wire.NodeID, s transport.Standing) error {
-	if s.Flags&transport.ReadReplicas == 0 && d.v.readReplicas {
-		return transport.Refuse(transport.RejectVersion,
-			"node %d runs a build that does not support read replicas, which this cluster has: upgrade it", peer)
-	}
-	if !s.Tells() {
-		delete(d.heard, peer)
-		if d.initialMembers != nil && d.unverified() && d.v.knows {
-			return d.startRecovery(
-				fmt.Sprintf("its data directory is empty, and the build of node %d does not tell whether it has data", peer))
-		}
-		if d.own.confirmed {
-			return transport.Refuse(transport.RejectVersion,
-				"node %d runs a build that does not support cluster UUIDs, which this cluster requires: upgrade it", peer)
-		}
-		d.judged() // this build gives no verdict
-		return nil
-	}
 	s = d.recordPeer(peer, s)
 	d.agree(peer, s)
 	if d.foreign(s) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -190,10 +191,6 @@ func TestEmptyClauses(t *testing.T) {
 	})
 	vary(t, "bootstraps again", admits, all(wipe, peerIs(empty), peerHas(0), third(judges|forgotten, ownUUID)), nil,
 		changes{"peer with data has no memory of it": third(judges, ownUUID)})
-	vary(t, "recovers beside an older build", recovers,
-		func(x *situation) { x.wipe(); x.initialMembers, x.s = []wire.NodeID{1, 2, 3}, transport.Standing{} }, nil,
-		changes{"non-member": fromNonMember, "voted": hasVoted,
-			"attended": func(x *situation) { x.initialMembers = nil }})
 }
 
 func TestHistoryClauses(t *testing.T) {
@@ -302,11 +299,11 @@ func TestSettingClauses(t *testing.T) {
 		return func(x *situation) {
 			d := usual
 			d[Origin] = origin
-			x.v.described, x.v.settings, x.s.Details = true, usual, d.details()
+			x.v.described, x.v.settings, x.s.Details = true, usual, d.details().With(supportsKey, number(feature.Lowest))
 		}
 	}
 	differs := func(x *situation) bool { return x.decide().differs }
-	vary(t, "level too low", differs, all(peerOrigin(NoOrigin), func(x *situation) { x.v.stored.Level = 1 }),
+	vary(t, "level too low", differs, all(peerOrigin(NoOrigin), func(x *situation) { x.v.stored.Level = Level }),
 		changes{"restored": all(isEmpty, restored)}, changes{"empty": isEmpty})
 	vary(t, "other origin", differs, all(peerOrigin("a"), peerHas(otherUUID)), changes{
 		"restored peer": all(peerIs(empty), peerSays(restoredKey, "yes")), "restored node": all(isEmpty, restored),
@@ -316,8 +313,6 @@ func TestSettingClauses(t *testing.T) {
 			"cluster UUID")
 	},
 		all(peerOrigin("a"), peerHas(otherUUID), neverMet), nil, changes{"no UUID": peerHas(0)})
-	vary(t, "accepts older builds", func(x *situation) bool { return !x.refusesOlderBuilds(x.v.stored) }, asIs, nil,
-		changes{"restored": restored, "level 1": func(x *situation) { x.v.stored.Level = 1 }})
 	vary(t, "keeps its level", func(x *situation) bool {
 		return x.levelsWith(x.v.stored, x.s, Levels{Level: Level}) == x.v.stored.levels()
 	},
@@ -332,7 +327,7 @@ func TestSettingClauses(t *testing.T) {
 		}
 	}
 	vary(t, "refuses an empty peer below its cluster", func(x *situation) bool { return !admits(x) },
-		all(func(x *situation) { x.v.described = true }, isEmpty, peerIs(empty), peerSays(Mode.Key(), "multi"),
+		all(func(x *situation) { x.v.described = true }, isEmpty, peerIs(empty), peerSays(supportsKey, number(Level)),
 			atLevel1(ownUUID, 0)), nil, changes{
 			"the peer has caught up":       peerSays(levelKey, "1"),
 			"the peer has data":            peerIsNot(empty),
@@ -340,12 +335,5 @@ func TestSettingClauses(t *testing.T) {
 			"only an empty node is higher": atLevel1(ownUUID, empty),
 			"another cluster is higher":    atLevel1(otherUUID, 0),
 			"no UUID":                      all(atLevel1(0, 0), func(x *situation) { x.own.uuid = 0 }),
-		})
-	vary(t, "cluster always invites", (*situation).joinsNative,
-		func(x *situation) {
-			x.heard[2] = transport.Standing{Details: transport.Details("").With(nativeKey, "yes")}
-		}, nil, changes{
-			"not native": func(x *situation) { x.heard[2] = transport.Standing{} },
-			"empty peer": func(x *situation) { s := x.heard[2]; s.Flags = empty; x.heard[2] = s },
 		})
 }

@@ -120,21 +120,20 @@ func (d Descriptor) Normal() Descriptor {
 //	origin 52fd6cb1e7a2084f
 //	learn one
 //	restored yes
-//	required yes
 //	level 3
 //	state_machine_version 1
-//	settled yes
 //	crc32c 1a2b3c4d
 //
-// Unknown and false values are left out. Builds up to ba983e5 ignore the file. While the level is 0, the file has
-// version 1 and no learners, so that f9f75f0a can read it. Without a state machine version it has version 2, for 89d753ca.
+// Unknown and false values are left out. While the level is 0, the file has version 1 and no learners, and without a state
+// machine version it has version 2, so that the release which wrote the directory can still read it.
 type Stored struct {
 	Descriptor
 	Restored bool // this directory was created from the data that Origin describes
-	Required bool // every member has presented a descriptor, so builds without one are refused
 	Level    int  // see level.go
 	Version  int  // of the state machine; see level.go
-	Settled  bool // every member has stored feature.Recovery; it is set only without a handshake
+
+	// Releases up to v0.9.0 wrote these lines. They are kept only so that the file encodes to the same text again.
+	required, settled bool
 }
 
 const (
@@ -175,8 +174,8 @@ func (s Stored) encode() []byte {
 		version = 2
 	}
 	p := fmt.Appendf(nil, "paxbench-descriptor %d\n%s", version,
-		s.details().With(restoredKey, yes(s.Restored)).With(requiredKey, yes(s.Required)).With(levelKey, number(s.Level)).
-			With(versionKey, number(s.Version)).With(settledKey, yes(s.Settled)))
+		s.details().With(restoredKey, yes(s.Restored)).With(requiredKey, yes(s.required)).With(levelKey, number(s.Level)).
+			With(versionKey, number(s.Version)).With(settledKey, yes(s.settled)))
 	return fmt.Appendf(p, "crc32c %08x\n", crc32.Checksum(p, wire.Castagnoli))
 }
 
@@ -206,7 +205,7 @@ func ReadDescriptor(fsys vfs.FS, dir string) (Stored, error) {
 	}
 	text := transport.Details(p)
 	s := Stored{Descriptor: descriptorOf(text), Restored: text.Get(restoredKey) != "",
-		Required: text.Get(requiredKey) != "", Settled: text.Get(settledKey) != ""}.withLevels(reachedIn(text))
+		required: text.Get(requiredKey) != "", settled: text.Get(settledKey) != ""}.withLevels(reachedIn(text))
 	// Only a node can check the version, because a tool does not know the state machine.
 	if err := (Levels{Level: Level}).Check(Levels{Level: s.Level}); err != nil {
 		return Stored{}, fmt.Errorf("engine: %s: %w: %w", file, ErrVersion, err)

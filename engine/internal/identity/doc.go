@@ -9,10 +9,9 @@
 // # A node's identity
 //
 //   - The cluster UUID ("founding" on disk) is a random number that distinguishes this cluster from all others, even
-//     with the same cluster ID. The leader of group 1 chooses it through the log. It is 0 until then. A cluster that
-//     an older build bootstrapped first waits until every member has presented its identity.
+//     with the same cluster ID. The leader of group 1 chooses it through the log. It is 0 until then.
 //   - The UUID is confirmed ("closed" on disk) once every member has it. From then on, a node without the UUID is not a
-//     member, and older builds are rejected.
+//     member.
 //   - The directory ID is a random number picked when the data directory is created. A copy of the directory has the
 //     same ID.
 //   - The start count is the number of times that a node has been started on the directory. A start that no peer
@@ -58,13 +57,7 @@
 // rule keeps those out: a node has its cluster's UUID before it applies any such data, and data never replaces it. The
 // first member gets the UUID from the recovery, and a joining node from the member that it joins through.
 //
-// # Older builds
+// # Levels
 //
-// Builds up to 994317a have no identity handshake. Until the UUID is confirmed, they are accepted as members without
-// these checks. The UUID is encoded so that executing it has no effect on them. It is proposed only when every member
-// runs a newer build, and until it is confirmed, every node can still be downgraded.
-//
-// Later builds announce their features with flags. A read replica can be added only if every member supports read
-// replicas, and while one exists, builds without that support are rejected. They could not decode the configuration,
-// whose frames have a version that they reject (wire.RecordVersionReplicas).
+// level.go has the rules by which a cluster is upgraded, and lowest.go refuses the builds before the last release.
 package identity

@@ -13,7 +13,7 @@ import (
 )
 
 // Exchange compares descriptors over a transport that has no handshake. The nodes send them in frames instead. A peer
-// that has sent none is accepted, because it may run an older build. Its methods are safe for concurrent use.
+// that has sent none is accepted, because its descriptor may be late. Its methods are safe for concurrent use.
 type Exchange struct {
 	node wire.NodeID
 	fs   vfs.FS
@@ -25,14 +25,11 @@ type Exchange struct {
 	refused atomic.Pointer[map[wire.NodeID]Mismatch] // replaced, never modified
 
 	voted atomic.Bool // see Voted
-
-	heardSettled bool        // a peer has presented Stored.Settled
-	settled      atomic.Bool // a copy of Stored.Settled
 }
 
 const (
 	askKey   = "ask"
-	emptyKey = "empty" // the node has neither voted nor learned a value; builds up to v0.9.0 do not say so
+	emptyKey = "empty" // the node has neither voted nor learned a value; v0.9.0 does not say so
 )
 
 // Voted records that this node has voted or has learned a value.
@@ -47,7 +44,6 @@ func NewExchange(node wire.NodeID, fs vfs.FS, a *Agreement) *Exchange {
 	x := &Exchange{node: node, fs: fs, a: a, stored: map[wire.NodeID]Levels{}}
 	a.offers = map[wire.NodeID]Levels{}
 	a.publishLevels()
-	x.settled.Store(a.Stored.Settled)
 	x.refused.Store(&map[wire.NodeID]Mismatch{})
 	return x
 }
@@ -56,13 +52,13 @@ func NewExchange(node wire.NodeID, fs vfs.FS, a *Agreement) *Exchange {
 func (x *Exchange) Ask(peer wire.NodeID) transport.Details {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.stored[peer].Covers(x.a.Supported()) && x.Settled() {
+	if x.stored[peer].Covers(x.a.Supported()) {
 		return ""
 	}
 	return x.present().With(askKey, "yes")
 }
 
-// Answered reports whether the peer has presented a matching descriptor, which older builds never do.
+// Answered reports whether the peer has presented a matching descriptor.
 func (x *Exchange) Answered(peer wire.NodeID) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -86,9 +82,7 @@ func (x *Exchange) Receive(peer wire.NodeID, text transport.Details) (reply tran
 		delete(refused, peer)
 		x.a.offers[peer] = x.a.offerOf(peer, text)
 		x.stored[peer] = reachedIn(text)
-		x.a.readsSpeed.Store(peer, text.Get(speedKey) != "")
 		x.heard = x.heard.Max(reachedIn(text).Min(x.a.Supported()))
-		x.heardSettled = x.heardSettled || text.Get(settledKey) != ""
 	} else if now := (Mismatch{x.node, peer, s, own[s], theirs[s]}); refused[peer] != now {
 		refused[peer], m = now, &now
 		delete(x.a.offers, peer)
@@ -119,8 +113,6 @@ func (x *Exchange) RaiseLevel(members []wire.NodeID, ready bool, limit Levels) {
 		levels = levels.Max(x.a.offered(x.node, members).Min(limit))
 	}
 	s := was.withLevels(levels)
-	storedByAll := ready && lowest(x.node, levels, members, x.stored).Level >= feature.Recovery
-	s.Settled = s.Settled || x.heardSettled || storedByAll
 	clear(x.a.offers)
 	x.mu.Unlock() // a slow disk must not hold up the frames that wait for Receive
 	if s != was && s.Write(x.fs, x.a.Dir) == nil {
@@ -128,20 +120,16 @@ func (x *Exchange) RaiseLevel(members []wire.NodeID, ready bool, limit Levels) {
 		defer x.mu.Unlock()
 		x.a.Stored = s
 		x.a.publishLevels()
-		x.settled.Store(s.Settled)
 	}
 }
 
-// Settled reports whether every member has stored feature.Recovery, so that none can be rolled back to a build that lacks
-// its rules. Unlike Levels, it needs no answer from the peers after a restart.
-func (x *Exchange) Settled() bool { return x.settled.Load() }
-
-// Levels returns the highest levels that all members have stored. Only that keeps older builds out, because no handshake
-// refuses them.
+// Levels returns the highest levels that all members have stored. Only that keeps the last release out, because no handshake
+// refuses it. The level is at least the one that every member stores at its start.
 func (x *Exchange) Levels(members []wire.NodeID) Levels {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return lowest(x.node, x.a.Levels(), members, x.stored)
+	own := x.a.Levels()
+	return lowest(x.node, own, members, x.stored).Max(Levels{Level: min(own.Level, feature.Lowest)})
 }
 
 // Refuses reports whether the peer has other settings, so that its frames must be dropped.

@@ -2,7 +2,6 @@ package identity
 
 import (
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/paxbench/paxbench/wire/plant"
 )
@@ -13,17 +12,11 @@ import (
 // invitation contains the ID of the node's current directory, so one that was sent before the data was lost is not
 // accepted.
 
-// invitation returns the number in an invitation to a directory, from the cluster with the given UUID. other is the
-// identity of the node at the other end. Builds up to 67339fb4 leave the UUID out.
+// invitation returns the number in an invitation to a directory, from the cluster with the given UUID.
 //
 // The invited node takes its UUID from the last handshake under the sender's ID. It cannot verify that ID while it lacks
 // the sender's address, so the handshake may have been with a node of another cluster. The number then does not match.
-func invitation(directory, uuid uint64, other transport.Standing) uint64 {
-	if supportedIn(other.Details).Level < feature.InvitationUUID {
-		return directory
-	}
-	return directory ^ uuid
-}
+func invitation(directory, uuid uint64) uint64 { return directory ^ uuid }
 
 // emptyJoiner reports whether this node joins and believes that it has never voted. If a member knows it as a voter, it may
 // have lost its data. That holds even if the directory was once invited.
@@ -65,7 +58,7 @@ const startsPerSlot = 16 * startsSkipped
 
 // Invited handles a frame that arrives while this node is waiting for an invitation, and reports whether the node may
 // process it. If the frame is an invitation, number is the number in it and slot is the leader's applied slot.
-// Otherwise both are 0. Builds up to ba983e5 send no invitations, so any frame from them counts as one.
+// Otherwise both are 0.
 //
 // A read replica may abandon its directory and start over on an empty one. Invited adds a multiple of slot to the start
 // count, so the newer directory always has the higher count. If the node is later promoted and restarted on the
@@ -73,11 +66,10 @@ const startsPerSlot = 16 * startsSkipped
 func (b *Registry) Invited(peer wire.NodeID, number uint64, slot wire.Slot) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s := b.heard[peer]
-	invites := s.Flags&flagInvites != 0
+	s, heard := b.heard[peer]
 	// The sender may have been admitted before this node took its UUID from another cluster's node.
-	fits := number == invitation(b.own.directory, s.Founding, s) && !b.foreign(s)
-	if invites && !fits || !invites && b.joinsNative() {
+	fits := heard && number == invitation(b.own.directory, s.Founding) && !b.foreign(s)
+	if !fits {
 		if number != 0 {
 			b.again[peer] = true // s may be outdated, or another process's
 		}
@@ -90,9 +82,7 @@ func (b *Registry) Invited(peer wire.NodeID, number uint64, slot wire.Slot) bool
 	if b.put(func(r *record) { r.cleared, r.starts = true, r.starts+uint64(slot)*startsPerSlot }) != nil {
 		return false
 	}
-	if invites {
-		b.newlyInvited.Store(true)
-	}
+	b.newlyInvited.Store(true)
 	return true
 }
 
@@ -100,12 +90,6 @@ func (b *Registry) Invited(peer wire.NodeID, number uint64, slot wire.Slot) bool
 // lost no votes. A stored invitation does not prove that, because the directory may be a copy from before a promotion.
 // Like Invited, it assumes that no invitation stays in flight while the node is promoted and then rolled back.
 func (b *Registry) NewlyInvited() bool { return b.newlyInvited.Load() }
-
-// joinsNative reports whether a member has said that its cluster has never run an older build. Such a cluster always
-// sends invitations.
-func (st *state) joinsNative() bool {
-	return st.heardAny(func(s transport.Standing) bool { return s.Details.Get(nativeKey) != "" && hasData(s) })
-}
 
 // checkInvitation handles invitations during a handshake. If the peer is waiting for an invitation, it asks the node to
 // send one. If this node has yet to vote but the peer knows it as a voter, this node has lost its data. It then starts

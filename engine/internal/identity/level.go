@@ -21,6 +21,7 @@ import (
 //   - A node raises the level by itself to the highest that every member supports. Until then, a cluster can roll back.
 //     Any member can hold that back (Agreement.Hold).
 //   - A node without data assumes the highest level, until a handshake shows a lower one.
+//   - No node takes part below the last release's level; see lowest.go.
 //
 // The version of the user's state machine is a second level, and follows the same rules.
 
@@ -73,7 +74,6 @@ func (s Stored) levels() Levels { return Levels{Level: s.Level, Version: s.Versi
 func (s Stored) withLevels(l Levels) Stored {
 	s.Level = l.Level
 	s.Version = l.Version
-	s.Settled = s.Settled && l.Level >= feature.Recovery // older builds cannot read it
 	return s
 }
 
@@ -102,9 +102,10 @@ func (a *Agreement) publishLevels() {
 
 // present returns the descriptor and the levels, as peers see them.
 func (a *Agreement) present() transport.Details {
-	return a.Own.details().With(levelKey, number(a.Stored.Level)).With(supportsKey, number(Level)).
+	text := a.Own.details().With(levelKey, number(a.Stored.Level)).With(supportsKey, number(Level)).
 		With(versionKey, number(a.Stored.Version)).With(supportsVersionKey, number(a.Version)).With(holdsKey, a.holds()).
-		With(settledKey, yes(a.Stored.Settled)).With(speedKey, yes(true)).With(schemaKey, a.schema)
+		With(schemaKey, a.schema)
+	return a.withCapabilities(text)
 }
 
 // lowest returns the lowest levels of the members. Node self has the levels own, and a member that is missing from peers

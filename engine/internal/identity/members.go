@@ -10,10 +10,9 @@ import (
 
 // This file holds the parts of the handshake that depend on who the members are.
 
-// Flags that this package adds to an identity. Builds up to ba983e5 neither set nor read them.
+// Flags that this package adds to an identity. old_peers.go has bits 20 and 28.
 const (
-	flagInvites   transport.Flags = 1 << (20 + iota) // the build invites joining nodes (invitation.go)
-	flagUninvited                                    // the node is joining, and is waiting for an invitation
+	flagUninvited transport.Flags = 1 << (21 + iota) // the node is joining, and is waiting for an invitation
 	flagUncounted                                    // the node has not counted its start yet (see postponeCount)
 	// the node's votes are intact, so it can help another node to recover
 	flagIntact
@@ -23,8 +22,6 @@ const (
 	flagServing // the sender's cluster has a leader other than the receiver
 	// the answering node knows that the connecting node has been removed
 	flagRemoved
-	// the build continues from the start count that its peers have on record (succession.go)
-	flagContinuesCount
 )
 
 // verdicts are the flags with which an answering node reports what it has concluded about the node that dialed it.

@@ -50,7 +50,7 @@ func TestInvitation(t *testing.T) {
 	d := w.start("d", 4, nil, joins)
 	d.sees(1, 2, 3)
 	w.together(d, lagging, true)
-	if !d.Uninvited() || d.Invited(3, 0, 0) || d.Invited(3, d.own.directory+1, 5) {
+	if !d.Uninvited() || d.Invited(3, 0, 0) || d.Invited(3, invitation(d.own.directory+1, a.own.uuid), 5) {
 		t.Fatal("the node listens to a peer that has not invited it")
 	}
 	if w.call(d, a); len(d.recoveries) != 1 {
@@ -60,7 +60,7 @@ func TestInvitation(t *testing.T) {
 	e := w.start("e", 5, nil, joins)
 	e.sees(1, 2, 3)
 	w.together(e, lagging, true)
-	if e.NewlyInvited() || !e.Invited(3, e.own.directory, 5) || !e.NewlyInvited() {
+	if e.NewlyInvited() || !e.Invited(3, invitation(e.own.directory, a.own.uuid), 5) || !e.NewlyInvited() {
 		t.Error("the invitation is refused, or is not what makes the node newly invited")
 	}
 	if e = w.start("e", 5, e.disk, joins); e.Uninvited() || e.NewlyInvited() {
@@ -76,7 +76,8 @@ func TestAbandonedReplicaDirectory(t *testing.T) {
 	var disks []vfs.FS
 	for _, slot := range []wire.Slot{10, 20} {
 		d := w.start("d", 4, nil, joins)
-		d.Invited(1, d.own.directory, slot)
+		d.Check(1, a.IdentityFor(4, transport.Standing{}))
+		d.Invited(1, invitation(d.own.directory, a.own.uuid), slot)
 		w.meet(a, d)
 		disks = append(disks, d.disk)
 	}

@@ -26,17 +26,16 @@ import (
 //	crc32c 1a2b3c4d
 //
 // The "founding" line holds the cluster UUID, followed by "closed" if it is confirmed. The file is outside the log
-// directory, because builds up to 994317a reject a log directory that contains unknown files.
+// directory, because v0.1.0 rejects a log directory that contains unknown files.
 //
-// Version 2 has the same lines. It marks a node of a native cluster (see agreement.go), and keeps ba983e5 from starting
-// on a log that it would misread.
+// Version 2 has the same lines. A directory from before v0.3.0 keeps version 1, so that its release can still read it.
 type record struct {
 	uuid           uint64
 	confirmed      bool
 	directory      uint64
 	starts         uint64
 	cleared        bool // the node may vote even though its log is empty
-	native         bool
+	withDescriptor bool // the directory was created with a descriptor, and the file has version 2
 	recoveryReason string
 	met            map[wire.NodeID]meeting
 }
@@ -46,7 +45,7 @@ type meeting struct{ directory, starts, runID uint64 }
 
 const (
 	clearedLine   = "cleared"
-	recordVersion = 2 // the newest format version; version 1 is written unless record.native is set
+	recordVersion = 2 // the newest format version
 	recordMax     = 1 << 16
 )
 
@@ -64,7 +63,7 @@ func (r *record) encode() []byte {
 		state = "closed"
 	}
 	version := 1
-	if r.native {
+	if r.withDescriptor {
 		version = recordVersion
 	}
 	fmt.Fprintf(&b, "paxbench-standing %d\nfounding %016x %s\ndirectory %016x\nstarts %d\n", version, r.uuid,
@@ -117,7 +116,7 @@ func parse(p []byte) (r record, err error) {
 		return r, fmt.Errorf("%w: format version %d, this build reads version %d. "+
 			"Nothing is wrong with it: run the build that wrote it", ErrVersion, version, recordVersion)
 	}
-	r.native = version == recordVersion
+	r.withDescriptor = version == recordVersion
 	for line := range strings.Lines(text) {
 		line = strings.TrimSuffix(line, "\n")
 		word, rest, _ := strings.Cut(line, " ")

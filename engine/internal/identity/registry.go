@@ -48,8 +48,6 @@ type Config struct {
 
 	// Member reports whether a node is currently a voting member.
 	Member func(wire.NodeID) bool
-	// ReadReplicas reports whether the cluster has read replicas. It may be nil if there are none.
-	ReadReplicas func() bool
 	// StartRecovery is called when this node may have lost votes. The node must have stopped voting by the time it
 	// returns.
 	StartRecovery func(why string)
@@ -75,6 +73,7 @@ type Registry struct {
 	proposal uint64 // the cluster UUID that this node proposes if it is the leader
 
 	startsDue uint64 // the start count that the last recovery calls for
+	hold      hold
 }
 
 // Open loads the node's identity, creating one if the directory has none, and increments the start count. runID
@@ -87,6 +86,7 @@ func Open(c Config, runID uint64, fresh bool) (*Registry, error) {
 		c: c, state: state{node: c.Node, joining: c.Joining, recoveryQuorum: c.RecoveryQuorum,
 			initialMembers: c.InitialMembers, runID: runID, empty: true, heard: map[wire.NodeID]transport.Standing{}},
 		refused: map[wire.NodeID]bool{}, again: map[wire.NodeID]bool{}, changing: map[wire.NodeID]bool{},
+		hold: hold{opened: time.Now(), seen: map[wire.NodeID]bool{}},
 	}
 	var err error
 	if b.own, err = read(c.FS, c.File); err != nil {
@@ -162,15 +162,7 @@ func (b *Registry) Own() transport.Standing {
 func (b *Registry) IdentityFor(peer wire.NodeID, asker transport.Standing) transport.Standing {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	v := b.view(peer)
-	// An older build records the count that it is shown, and would take the same count after a crash for a rollback. So count
-	// the start now, except on an empty initial member: it may have been rolled back, and counting would hide that.
-	emptyMember := b.empty && !b.joining
-	mayMeetOlderBuild := v.described && !b.refusesOlderBuilds(v.stored)
-	if peer != b.node && mayMeetOlderBuild && !emptyMember {
-		b.apply(v, (*decision).judged)
-	}
-	return b.identity(v, asker)
+	return b.identity(b.view(peer), asker)
 }
 
 // put applies change to this node's identity and saves it. If saving fails, the identity is left unchanged.
@@ -180,8 +172,7 @@ func (b *Registry) put(change func(*record)) error {
 
 // view returns what the running node knows about its cluster and the given peer.
 func (b *Registry) view(peer wire.NodeID) view {
-	v := view{peer: peer, knows: true, member: b.c.Member(peer),
-		readReplicas: b.c.ReadReplicas != nil && b.c.ReadReplicas()}
+	v := view{peer: peer, knows: true, member: b.c.Member(peer)}
 	if c := b.c.Cluster; c != nil {
 		v.View, v.running, v.knows, v.removed = c.View(), true, c.Knows(peer), c.Removed(peer)
 	}
@@ -213,7 +204,7 @@ func (b *Registry) apply(v view, step func(*decision)) decision {
 			b.c.Cluster.Dismiss()
 		case actInvite:
 			s := b.heard[v.peer]
-			b.c.Cluster.Invite(v.peer, invitation(s.Directory, b.own.uuid, s))
+			b.c.Cluster.Invite(v.peer, invitation(s.Directory, b.own.uuid))
 		case actForeignPeer:
 			b.c.Cluster.ForeignPeer(v.peer, d.serving)
 		case actOutgrown:
@@ -295,7 +286,11 @@ func (b *Registry) Admit(peer wire.NodeID, s transport.Standing) error {
 func (b *Registry) Check(peer wire.NodeID, s transport.Standing) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	d := b.apply(b.view(peer), func(d *decision) { *d = decide(d.state, d.v, s) })
+	v := b.view(peer)
+	if err := b.checkHold(v, s); err != nil {
+		return err
+	}
+	d := b.apply(v, func(d *decision) { *d = decide(d.state, d.v, s) })
 	err := b.admitSettings(&d, s)
 	if plant.Is(plant.StrangersCount) {
 		err = nil
@@ -305,17 +300,4 @@ func (b *Registry) Check(peer wire.NodeID, s transport.Standing) error {
 		b.changing[peer] = s.Flags&(flagUninvited|flagUncounted|transport.Suspect) != 0
 	}
 	return err
-}
-
-// WithoutReadReplicas returns the first of members whose build is not known to support read replicas, or 0 if there is
-// none.
-func (b *Registry) WithoutReadReplicas(members []wire.NodeID) wire.NodeID {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, id := range members {
-		if id != b.c.Node && b.heard[id].Flags&transport.ReadReplicas == 0 {
-			return id
-		}
-	}
-	return 0
 }

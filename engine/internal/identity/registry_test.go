@@ -138,8 +138,8 @@ func TestLateMember(t *testing.T) {
 	w := newTestNet(t)
 	a, b := w.start("a", 1, nil, nil), w.start("b", 2, nil, nil)
 	w.bootstrap(a, b)
-	if a.Own().Founding != 0 {
-		t.Error("a UUID was chosen before every member had presented its identity")
+	if a.Own().Flags&transport.Closed != 0 {
+		t.Error("the UUID was confirmed before every member had presented its identity")
 	}
 	c := w.start("c", 3, nil, nil)
 	if _, at := w.call(a, c); at != ErrWait {
@@ -275,54 +275,6 @@ func TestRestoredNodeIsLate(t *testing.T) {
 	w.meet(n[1:]...)
 	w.together(n[1], n[3], true)
 	w.together(n[2], n[3], true)
-}
-
-// TestOlderBuilds checks that a build without the identity handshake is accepted until the UUID is confirmed, and that
-// no UUID is proposed while such a build is a member.
-func TestOlderBuilds(t *testing.T) {
-	w := newTestNet(t)
-	a, b := w.start("a", 1, nil, nil), w.start("b", 2, nil, nil)
-	a.Voted()
-	b.Voted()
-	w.meet(a, b)
-	if err := a.Check(3, transport.Standing{}); err != nil {
-		t.Errorf("an older build is refused: %v", err)
-	}
-	if n, _ := a.Next(a.members); n != 0 {
-		t.Error("a number is proposed while one member runs an older build")
-	}
-	c := w.start("c", 3, nil, nil) // upgraded: the node has data but had no identity file
-	c.Voted()
-	w.bootstrap(a, b, c)
-	if a.Own().Flags&transport.Closed == 0 {
-		t.Error("not closed when every member runs the newer build")
-	}
-	if err := a.Check(3, transport.Standing{}); err == nil {
-		t.Error("the older build is a member after the cluster was closed to it")
-	}
-}
-
-// TestReadReplicas checks that a build without read replica support is detected, and is rejected once the cluster has
-// read replicas.
-func TestReadReplicas(t *testing.T) {
-	w := newTestNet(t)
-	there := false
-	a, b, c := w.start("a", 1, nil, func(c *Config) { c.ReadReplicas = func() bool { return there } }),
-		w.start("b", 2, nil, nil), w.start("c", 3, nil, nil)
-	w.bootstrap(a, b, c)
-	if id := a.WithoutReadReplicas(a.members); id != 0 {
-		t.Errorf("node %d is taken for an older build", id)
-	}
-	older := b.IdentityFor(1, transport.Standing{})
-	older.Flags &^= transport.ReadReplicas
-	if err := a.Check(2, older); err != nil || a.WithoutReadReplicas(a.members) != 2 {
-		t.Errorf("an older build, without read replicas: %v, node %d", err, a.WithoutReadReplicas(a.members))
-	}
-	there = true
-	if err := a.Check(2, older); err == nil || !strings.Contains(err.Error(), "does not support read replicas") {
-		t.Errorf("an older build, with read replicas: %v", err)
-	}
-	w.together(a, c, true)
 }
 
 // TestLearnsNumberFromPeers checks that a member that missed the cluster UUID in the log adopts it from its peers

@@ -78,21 +78,17 @@ func TestLeftoverNodeDuringBootstrap(t *testing.T) {
 	w.together(old, early, false)
 }
 
-// TestWhenStartIsCounted checks that a non-member's handshake does not count a start, which could hide a rollback. In a
-// cluster that may have older builds, the start must be counted before such a build can record it.
+// TestWhenStartIsCounted checks that a non-member's handshake does not count a start, which could hide a rollback.
 func TestWhenStartIsCounted(t *testing.T) {
-	for _, native := range []bool{true, false} {
-		w := newTestNet(t)
-		a := w.start("a", 1, nil, from(NoOrigin))
-		a.put(func(r *record) { r.native = native })
-		a = w.start("a", 1, a.disk, func(c *Config) { from(NoOrigin)(c); c.Loading = true })
-		a.sees(1, 2, 3)
-		a.Voted()
-		a.Started()
-		w.call(a, w.start("stranger", 9, nil, from(NoOrigin)))
-		if saved, err := ReadSaved(a.disk, "data/standing"); err != nil || (saved.Count == 1) != native {
-			t.Errorf("native %v: start count %d, %v", native, saved.Count, err)
-		}
+	w := newTestNet(t)
+	a := w.start("a", 1, nil, from(NoOrigin))
+	a = w.start("a", 1, a.disk, func(c *Config) { from(NoOrigin)(c); c.Loading = true })
+	a.sees(1, 2, 3)
+	a.Voted()
+	a.Started()
+	w.call(a, w.start("stranger", 9, nil, from(NoOrigin)))
+	if saved, err := ReadSaved(a.disk, "data/standing"); err != nil || saved.Count != 1 {
+		t.Errorf("start count %d, %v", saved.Count, err)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 type Saved struct {
 	UUID           uint64 // 0 if the node has not learned one
 	Confirmed      bool
-	Native         bool // the cluster has never run a build without descriptors
+	WithDescriptor bool // the directory was created by v0.3.0 or later
 	RecoveryReason string
 	Start                                // the node's last start
 	Met            map[wire.NodeID]Start // each peer's directory ID and start count at the last handshake with it
@@ -21,7 +21,7 @@ type Start struct{ Directory, Count uint64 }
 // ReadSaved reads an identity file. It returns the zero value if the file does not exist.
 func ReadSaved(fsys vfs.FS, file string) (Saved, error) {
 	r, err := read(fsys, file)
-	s := Saved{UUID: r.uuid, Confirmed: r.confirmed, RecoveryReason: r.recoveryReason, Native: r.native,
+	s := Saved{UUID: r.uuid, Confirmed: r.confirmed, RecoveryReason: r.recoveryReason, WithDescriptor: r.withDescriptor,
 		Start: Start{r.directory, r.starts}, Met: map[wire.NodeID]Start{}}
 	for id, m := range r.met {
 		s.Met[id] = Start{m.directory, m.starts}

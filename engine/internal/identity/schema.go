@@ -2,7 +2,6 @@ package identity
 
 import (
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -24,7 +23,7 @@ const (
 	Offering
 )
 
-// holdReasons has the values of holdsKey. Builds up to v0.7.0 present only "yes", and treat all values alike.
+// holdReasons has the values of holdsKey.
 var holdReasons = map[Stage]string{Objecting: "objecting", Holding: "yes", Checking: "checking"}
 
 // holds returns why the node keeps the cluster's levels from rising, or "" if it does not.
@@ -60,7 +59,7 @@ func (a *Agreement) offerOf(peer wire.NodeID, text transport.Details) Levels {
 func (a *Agreement) fitsSchema(text transport.Details) bool {
 	theirs := text.Get(schemaKey)
 	// A state machine in a wrapper has no schema, and would stop at the first one in the log.
-	exempt := supportedIn(text).Level < feature.Schemas || a.Own[Auxiliary] != "none"
+	exempt := a.Own[Auxiliary] != "none"
 	unknown := theirs == "" || a.schema == ""
 	return theirs == a.schema || (unknown && exempt)
 }

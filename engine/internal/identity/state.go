@@ -37,19 +37,19 @@ type view struct {
 	peer wire.NodeID
 	// knows is false if the peer is not a member, as far as this node knows. A non-member may connect, but its identity
 	// is not recorded, and its verdicts are ignored; voter.go and outdated.go have the exceptions.
-	knows                         bool
-	member, removed, readReplicas bool       // the results of Config.Member, Cluster.Removed and Config.ReadReplicas
-	running, described            bool       // whether Config.Cluster and Config.Descriptor are set
-	settings                      Descriptor // Agreement.Own
-	version                       int        // Agreement.Version
-	stored                        Stored     // Agreement.Stored
-	saveErr                       error      // why the record cannot be saved; it is nil until a save has failed
+	knows              bool
+	member, removed    bool       // the results of Config.Member and Cluster.Removed
+	running, described bool       // whether Config.Cluster and Config.Descriptor are set
+	settings           Descriptor // Agreement.Own
+	version            int        // Agreement.Version
+	stored             Stored     // Agreement.Stored
+	saveErr            error      // why the record cannot be saved; it is nil until a save has failed
 }
 
 // identity returns the identity to present to v.peer. See Registry.IdentityFor.
 func (st *state) identity(v view, asker transport.Standing) transport.Standing {
 	s := transport.Standing{Founding: st.own.uuid, Directory: st.own.directory, Starts: st.own.starts, Life: st.runID,
-		Flags: transport.ReadReplicas, Details: st.details}
+		Flags: capabilities, Details: st.details}
 	set := func(on bool, f transport.Flags) {
 		if on {
 			s.Flags |= f
@@ -65,7 +65,6 @@ func (st *state) identity(v view, asker transport.Standing) transport.Standing {
 	set(st.empty && st.witness(), transport.Witness)
 	if v.running {
 		votes := v.Members.Has(st.node)
-		s.Flags |= flagInvites | flagContinuesCount
 		set(st.uninvited(), flagUninvited)
 		set(st.uncounted || st.unjudged, flagUncounted)
 		set(v.Unchanged && !st.empty && !st.recovering && !st.uncounted && !st.behind, flagIntact)

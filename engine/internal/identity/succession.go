@@ -14,8 +14,7 @@ import (
 // continues from there. The jump at the end of the recovery (startsSkipped) then puts the new directory ahead of all others.
 //
 // A node without a cluster UUID records a recovering peer at once, because it could not tell the recovered peer from a node
-// of another cluster. Builds up to a479e057 record it at once until the UUID is confirmed, and builds up to 801ef620 even
-// after that.
+// of another cluster.
 
 // These keys hold the start count and the run ID that the sender has on record for the receiver.
 const (
@@ -32,8 +31,7 @@ func (s Start) Succeeds(other Start) bool { return compareRecoveries(s.Count, ot
 
 // awaitsRecovery reports whether the peer with identity s must complete its recovery before this node records it.
 func (st *state) awaitsRecovery(peer wire.NodeID, s transport.Standing) bool {
-	const flags = transport.Suspect | flagContinuesCount
-	if s.Flags&flags != flags {
+	if s.Flags&transport.Suspect == 0 {
 		return false
 	}
 	// Until the UUID is confirmed, a peer without any record would pass as new if it were emptied again.

@@ -13,13 +13,12 @@ func TestRecordOutlastsUnfinishedRecovery(t *testing.T) {
 	vary(t, "record kept", keeps, func(x *situation) {
 		x.own.confirmed = true
 		x.s.Directory = 9
-		x.s.Flags |= suspect | flagContinuesCount
+		x.s.Flags |= suspect
 	}, changes{
 		"unconfirmed UUID":                        func(x *situation) { x.own.confirmed = false },
 		"neither confirmed nor known to the peer": all(peerHas(0), func(x *situation) { x.own.confirmed = false }),
 	}, changes{
-		"recovered":   peerIsNot(suspect),
-		"older build": peerIsNot(flagContinuesCount),
+		"recovered": peerIsNot(suspect),
 		"unconfirmed UUID, and never met": func(x *situation) {
 			x.own.confirmed = false
 			x.own.met = nil

@@ -1,7 +1,6 @@
 package identity
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/transport"
@@ -48,12 +47,6 @@ func TestUnattendedAfterLoss(t *testing.T) {
 	b, c = w.start("b", 2, nil, unattended), w.start("c", 3, nil, unattended)
 	w.meet(a, b, c)
 	w.together(b, c, false) // otherwise they would bootstrap a cluster without node 1's data
-
-	c = w.start("c", 3, nil, unattended)
-	if err := c.Check(1, transport.Standing{}); err != nil || len(c.recoveries) != 1 ||
-		!strings.Contains(c.recoveries[0], "does not tell") {
-		t.Errorf("with a peer on an older build: %v, recoveries %q", err, c.recoveries)
-	}
 }
 
 // TestEmptyNodeRecoversBesideDeadMember checks that an unattended node of five recovers from three peers. Only a node that

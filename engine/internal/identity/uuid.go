@@ -14,8 +14,8 @@ func (d *decision) agree(peer wire.NodeID, s transport.Standing) {
 	if !d.foreign(s) || d.own.confirmed || d.own.met[peer].directory != s.Directory {
 		return
 	}
-	// A native cluster adds no member before it has a UUID, so a joined peer may have another cluster's.
-	if d.own.native && s.Flags&transport.Joining != 0 {
+	// A cluster adds no member before it has a UUID, so a joined peer may have another cluster's.
+	if s.Flags&transport.Joining != 0 {
 		return
 	}
 	if s.Flags&transport.Closed != 0 || s.Founding > d.own.uuid {
@@ -100,7 +100,7 @@ func (b *Registry) Learned(uuid uint64, confirmed bool) error {
 }
 
 // Refounded is called before the node meets a peer, with the UUID of the last recovery as a new cluster that its log
-// records. The identity file may lack that UUID if it was lost, or if ba983e5 wrote the directory.
+// records. The identity file may lack that UUID if it was lost, or if v0.2.0 wrote the directory.
 //
 // A node that fetches its log from peers may not have reached the last recovery yet, so it prefers its identity file.
 // That applies to a joining node, and to any node that has had peers, because it may have lost its log since.
@@ -139,8 +139,7 @@ func (b *Registry) RetrySave() (confirmed bool) {
 
 // PeersToPoll returns the members whose identity should be requested again: those that don't have this node's cluster
 // UUID yet, or all of them while this node has no UUID or does not know whether it may vote. Rejected peers are
-// included only if refused is set. Older builds are never included, because they would reject the request and log an
-// error.
+// included only if refused is set.
 func (b *Registry) PeersToPoll(members []wire.NodeID, refused bool) (ids []wire.NodeID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -159,12 +158,12 @@ func (b *Registry) PeersToPoll(members []wire.NodeID, refused bool) (ids []wire.
 func (b *Registry) AwaitsUUID() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.own.native && b.own.uuid == 0
+	return b.own.uuid == 0
 }
 
 // Next returns what the leader should propose now to establish the cluster UUID:
 //
-//   - a new UUID, if there is none yet and no member can be running a build without UUIDs;
+//   - a new UUID, if there is none yet;
 //   - the UUID's confirmation (wire.FoundingClosed), once every member has the UUID;
 //   - otherwise nothing, and the returned UUID is 0.
 func (b *Registry) Next(members []wire.NodeID) (uuid uint64, step wire.FoundingStep) {
@@ -178,10 +177,7 @@ func (b *Registry) Next(members []wire.NodeID) (uuid uint64, step wire.FoundingS
 		if id == b.c.Node {
 			continue
 		}
-		s, ok := b.heard[id]
-		if !ok && !b.own.native {
-			return 0, 0
-		}
+		s := b.heard[id]
 		if s.Founding != 0 && b.own.uuid == 0 && !b.refused[id] {
 			return 0, 0 // a UUID already exists, and this node is about to adopt it
 		}

@@ -39,7 +39,7 @@ func (w *testNet) replay(p *testNode, edit func(*Config)) {
 func TestJoinerHasUUIDBeforeData(t *testing.T) {
 	member := func(uuid uint64, flags transport.Flags) transport.Standing {
 		return transport.Standing{Founding: uuid, Directory: 7, Starts: 2, Life: 1,
-			Flags: flags | transport.Closed | flagInvites}
+			Flags: flags | transport.Closed}
 	}
 	leader, survivor := member(currentUUID, 0), member(firstUUID, flagClaims)
 	const known, unknown, other = 1, 2, 3
@@ -51,7 +51,7 @@ func TestJoinerHasUUIDBeforeData(t *testing.T) {
 		"leader has just restarted": {known, member(currentUUID, flagUncounted), nil},
 		"leader is not configured":  {unknown, member(currentUUID, flagUncounted), nil},
 		"old node dials first":      {unknown, leader, func(p *testNode) { p.Check(other, survivor) }},
-		"member takes an old UUID": {known, leader, func(p *testNode) { // as one that runs f9f75f0a can
+		"member takes an old UUID": {known, leader, func(p *testNode) {
 			p.Check(known, leader)
 			p.Check(other, member(0, 0))
 			p.Check(other, survivor)
@@ -59,7 +59,7 @@ func TestJoinerHasUUIDBeforeData(t *testing.T) {
 				t.Errorf("the node follows a member to UUID %x", got)
 			}
 		}},
-		"join began under f9f75f0a": {known, leader, func(p *testNode) { p.own.uuid = currentUUID }},
+		"join began under v0.3.0": {known, leader, func(p *testNode) { p.own.uuid = currentUUID }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newTestNet(t)
@@ -67,7 +67,7 @@ func TestJoinerHasUUIDBeforeData(t *testing.T) {
 			if p.sees(known); c.first != nil {
 				c.first(p)
 			}
-			if err := p.Check(c.leader, c.is); err != nil || !p.Invited(c.leader, p.own.directory, 9) {
+			if err := p.Check(c.leader, c.is); err != nil || !p.Invited(c.leader, invitation(p.own.directory, currentUUID), 9) {
 				t.Fatalf("not invited: %v", err)
 			}
 			if err := p.Refounded(secondUUID); err != nil { // it restarts with only a part of the log
@@ -115,12 +115,8 @@ func TestRefoundedWithPartOfTheLog(t *testing.T) {
 // taken that from another cluster, and would spread it to the members that have yet to confirm their own.
 func TestJoinedPeerLendsNoUUID(t *testing.T) {
 	adopts := func(x *situation) bool { return x.decide().own.uuid == otherUUID }
-	isNative := func(x *situation) { x.own.native = true }
-	vary(t, "adopts", adopts, all(peerHas(otherUUID), peerIs(closed)), changes{
-		"an initial member":           isNative,
-		"joined under an older build": peerIs(transport.Joining),
-	}, changes{
-		"joined":    all(isNative, peerIs(transport.Joining)),
+	vary(t, "adopts", adopts, all(peerHas(otherUUID), peerIs(closed)), nil, changes{
+		"joined":    peerIs(transport.Joining),
 		"never met": neverMet,
 	})
 }

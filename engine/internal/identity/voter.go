@@ -5,7 +5,6 @@ import (
 	"strconv"
 
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -28,7 +27,7 @@ func (v *view) voterIn() wire.Slot {
 // namesVoter reports whether this node tells v.peer that it is a voter. A cluster of two has no leader without the peer.
 func (st *state) namesVoter(v view) bool {
 	running := v.Leader != 0 && v.Leader != v.peer || len(v.Members.Members) == 2
-	return running && v.member && v.Members.Slot != 0 && v.stored.Level >= feature.Recovery && !st.recovering
+	return running && v.member && v.Members.Slot != 0 && !st.recovering
 }
 
 // emptyVoter returns the recovery reason of an empty node that a peer knows as a voter.

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -15,7 +14,6 @@ func TestWhoNamesAVoter(t *testing.T) {
 	ledBy := func(id wire.NodeID) func(*situation) { return func(x *situation) { x.v.Leader = id } }
 	changed := func(x *situation) {
 		x.v.Members.Slot = 7
-		x.v.stored.Level = feature.Recovery
 	}
 	vary(t, "names a voter", names, all(changed, ledBy(3)), changes{
 		"two members": all(voters(2, 1, 2), changed, ledBy(0)),
@@ -23,7 +21,6 @@ func TestWhoNamesAVoter(t *testing.T) {
 		"no leader":      ledBy(0),
 		"the peer leads": ledBy(2),
 		"no voter":       func(x *situation) { x.v.member = false },
-		"lower level":    func(x *situation) { x.v.stored.Level-- },
 		"recovering":     isRecovering,
 		"not running":    notRunning,
 	})

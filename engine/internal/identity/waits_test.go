@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/paxbench/paxbench/engine/transport"
 )
 
 // A restored node has not voted, like an empty one. If it said that it is empty, the restore would seem to have failed.
@@ -29,7 +31,7 @@ func TestOldBuildBlamesItself(t *testing.T) {
 		w.meet(a, b, w.start("c", 3, nil, from(NoOrigin)))
 		meetNewer := func() error {
 			s := a.IdentityFor(2, b.Own())
-			s.Details = s.Details.With(key, number(Level+1))
+			s.Details = transport.Details("").With(key, number(Level+1)) + s.Details
 			return b.Check(1, s)
 		}
 		if err := meetNewer(); err != nil || b.Waits() != "" {

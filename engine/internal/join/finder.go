@@ -152,12 +152,7 @@ func (f *finder) list(ctx context.Context, g wire.GroupID, addr string) (l *reco
 	}
 	if err == nil {
 		l, err = reconfig.List(ctx, c.welcome.Node, func(ctx context.Context, op string) ([]byte, error) {
-			reply, err := c.AdminOf(ctx, g, op)
-			if errors.Is(err, client.ErrForbidden) && op != "members" { // only a removed node may not list them
-				return nil, fmt.Errorf("%w: node %d runs a build that lets no node add itself under TLS: run 'paxbench "+
-					"members add'", client.ErrInvalid, c.welcome.Node)
-			}
-			return reply, err
+			return c.AdminOf(ctx, g, op)
 		})
 	}
 	f.mu.Lock()

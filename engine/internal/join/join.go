@@ -1,5 +1,5 @@
 // Package join adds a new node to a running cluster, given the address of any member. It makes the same requests as
-// 'paxbench members add', so the leader decides, and may run an older release.
+// 'paxbench members add', so the leader decides.
 package join
 
 import (
@@ -139,8 +139,7 @@ func (j *Joiner) announce(ctx context.Context) {
 	}
 }
 
-// checkLinks makes the leader's check in advance. That spares the cluster a change that is bound to fail, and a leader up
-// to v0.6.0 makes no check.
+// checkLinks makes the leader's check in advance. That spares the cluster a change that is bound to fail.
 func (j *Joiner) checkLinks(ctx context.Context, leader *reconfig.Listing) error {
 	links := reportedLinks(ctx, leader.Ask)
 	checker := Checker{

@@ -15,7 +15,6 @@ import (
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/adminapi/reconfig"
 	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/base/dns"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -78,23 +77,10 @@ func (c Checker) ask(ctx context.Context, from, to wire.Member, secure *tls.Conf
 	}
 	defer node.Close()
 	reply, err := node.Admin(ctx, health.Joiner{Node: to.Node, Addr: to.Addr}.Op(health.ReachOp))
-	if errors.Is(err, client.ErrInvalid) {
-		return linkOfOlderBuild(ctx, node.Admin, from, to), nil
-	}
 	if err == nil {
 		err = json.Unmarshal(reply, &link)
 	}
 	return link, err
-}
-
-// linkOfOlderBuild returns what is known about a link from a node that only dials its members and read replicas. For any
-// other node, the check of the opposite direction must suffice.
-func linkOfOlderBuild(ctx context.Context, ask reconfig.Ask, from, to wire.Member) health.Link {
-	link, known := reportedLinks(ctx, ask)[to.Node]
-	if !known && dns.IsLoopback(to.Addr) && !dns.IsLoopback(from.Addr) {
-		link.Error = "that is a loopback address"
-	}
-	return link
 }
 
 // reportedLinks returns the links in a node's health report, or nil if it sends none.

@@ -62,7 +62,8 @@ func (l *Loader) loadLogLength() (err error) {
 // checkAge handles a log that is shorter than it has been, like one with a torn tail. The log must have been replayed.
 func (l *Loader) checkAge() error {
 	noted, path := l.notedLength, filepath.Join(l.SnapDir(), logLengthFile)
-	if noted != l.log.Durable() && l.Descriptor.Stored.Level == 0 { // older builds note nothing, and refuse a higher level
+	// Releases up to v0.3.0 note nothing, and refuse a higher level. No start stores one before this check.
+	if noted != l.log.Durable() && l.Descriptor.Stored.Level == 0 {
 		for _, g := range l.groups {
 			g.state.OlderBuild()
 		}

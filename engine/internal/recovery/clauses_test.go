@@ -23,6 +23,7 @@ import (
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -274,30 +275,44 @@ func TestUnwrittenSettings(t *testing.T) {
 	}
 }
 
-// TestLevelAtStart checks which starts assume the highest level. A node that did so in a cluster with older builds would
-// write entries that they execute differently.
+// TestLevelAtStart checks which starts assume the highest level. A node that did so in a cluster with the last release would
+// write entries that it executes differently.
 func TestLevelAtStart(t *testing.T) {
-	old := Loader{Bootstrap: true, Simulated: true} // leaves the level at 0
 	for name, c := range map[string]struct {
-		join   bool
-		starts []Loader
-		want   int
+		join bool
+		l    Loader
+		want int
 	}{
-		"bootstrap":          {false, []Loader{{Bootstrap: true}}, identity.Level},
-		"join":               {true, []Loader{{Bootstrap: true}}, 0},
-		"join, handshake":    {true, []Loader{{Bootstrap: true, Handshake: true}}, identity.Level},
-		"unattended":         {false, []Loader{{Unattended: true}}, 0},
-		"restart":            {false, []Loader{old, {}}, 0},
-		"restart, handshake": {false, []Loader{old, {Handshake: true}}, 0},
+		"bootstrap":       {false, Loader{Bootstrap: true}, identity.Level},
+		"join":            {true, Loader{Bootstrap: true}, feature.Lowest},
+		"join, handshake": {true, Loader{Bootstrap: true, Handshake: true}, identity.Level},
+		"unattended":      {false, Loader{Unattended: true}, feature.Lowest},
+		"rejoin":          {false, Loader{Rejoin: true, Handshake: true}, feature.Lowest},
 	} {
 		d := newTestDir(t, 3)
 		d.Join = c.join
-		for _, l := range c.starts {
-			_, err := start(d.Settings, l)
-			d.must(err)
-		}
+		_, err := start(d.Settings, c.l)
+		d.must(err)
 		if s, err := identity.ReadDescriptor(d.mem, d.Dir); s.Level != c.want || err != nil {
 			t.Errorf("%s: level %d, want %d: %v", name, s.Level, c.want, err)
+		}
+	}
+}
+
+// TestOldLevelIsKept checks that loading an old directory does not raise its level, which says which release wrote the log,
+// and that HoldUpgrade is refused there. Either would end the chance to roll back.
+func TestOldLevelIsKept(t *testing.T) {
+	for level := range feature.Lowest + 1 {
+		d := newTestDir(t, 3).bootstrap()
+		d.setLevel(level)
+		_, err := start(d.Settings, Loader{Handshake: true})
+		d.must(err)
+		d.HoldUpgrade = true
+		if _, err := start(d.Settings, Loader{Handshake: true}); (err != nil) != (level < feature.Lowest) {
+			t.Errorf("a hold at level %d: %v", level, err)
+		}
+		if s, err := identity.ReadDescriptor(d.mem, d.Dir); s.Level != level || err != nil {
+			t.Errorf("level %d has become %d: %v", level, s.Level, err)
 		}
 	}
 }
@@ -476,7 +491,7 @@ func sourceWith(t *testing.T, values ...wire.Batch) *source {
 
 // uuidEntry returns a batch with one step of choosing the cluster UUID.
 func uuidEntry(uuid uint64, step wire.FoundingStep) wire.Batch {
-	enc, blk := make([]byte, wire.BatchHeaderSize), wire.AppendFounding(nil, uuid, step)
+	enc, blk := make([]byte, wire.BatchHeaderSize), wire.Directive{Kind: wire.DirectiveUUID, Value: uuid, Arg: uint8(step)}.Append(nil)
 	wire.PutBatchHeader(enc, wire.BatchBlocks, wire.CompressNone, 1, 0, len(blk), len(blk))
 	return parsed(append(enc, blk...))
 }
@@ -798,30 +813,15 @@ func TestWhatAStartStores(t *testing.T) {
 		var got result
 		d := newTestDir(t, 3)
 		d.StateMachineName = "kv"
-		d.must(d.loader(c.l).storeDescriptor(&identity.Agreement{Own: d.descriptor(), Amended: c.amended,
-			MarkLog: func(on bool) error { got.marked = on; return nil }}))
+		log, err := wal.Open(d.loader(Loader{Bootstrap: true}).walConfig())
+		d.must(err)
+		d.must(log.Close())
+		d.must(d.loader(c.l).storeDescriptor(&identity.Agreement{Own: d.descriptor(), Amended: c.amended}))
+		got.marked = wal.RefusesOlderBuilds(d.mem, d.WALDir())
 		s, err := identity.ReadDescriptor(d.mem, d.Dir)
 		got.raised, got.named = s.Level == identity.Level, s.Descriptor[identity.StateMachine] == "kv"
 		if got != c.want || err != nil {
 			t.Errorf("%s: %+v, want %+v: %v", name, got, c.want, err)
-		}
-	}
-}
-
-// TestLogMarkFollows checks that the mark for older builds follows every change. A missing mark lets them execute the
-// log differently, and a stale one prevents a downgrade.
-func TestLogMarkFollows(t *testing.T) {
-	d := newTestDir(t, 3).bootstrap()
-	if d.loader(Loader{}).logMarker() != nil || d.loader(Loader{Handshake: true, Simulated: true}).logMarker() != nil {
-		t.Error("a node that never uses salts marks its log")
-	}
-	d.must(wal.RefuseOlderBuilds(d.mem, d.WALDir(), true))
-	mark := d.loader(Loader{Handshake: true}).logMarker()
-	for i, want := range []bool{false, true, false} {
-		d.must(mark(want))
-		text, err := vfs.ReadSmall(d.mem, filepath.Join(d.WALDir(), "identity"), 4096)
-		if bytes.Contains(text, []byte("newer build")) != want || err != nil {
-			t.Errorf("call %d: the log's identity is %q: %v", i, text, err)
 		}
 	}
 }

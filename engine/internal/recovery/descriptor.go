@@ -12,6 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/base/feature"
 )
 
 // The descriptor holds the settings on which all nodes of a cluster must agree. This file compares it with the Config
@@ -26,7 +27,7 @@ func (l *Loader) compareDescriptor() (*identity.Agreement, error) {
 		return nil, err
 	}
 	a := &identity.Agreement{Dir: c.Dir, Own: c.descriptor(), Stored: stored, Reconnect: l.Host.Reconnect,
-		MarkLog: l.logMarker(), Version: c.StateMachineVersion, Hold: c.HoldUpgrade, Log: l.Log}
+		MarkLog: l.markLog, Version: c.StateMachineVersion, Hold: c.HoldUpgrade, Log: l.Log}
 	if err := a.Supported().Check(identity.Levels{Version: stored.Version}); err != nil {
 		return nil, fmt.Errorf("engine: %s: %w", c.Dir, err)
 	}
@@ -40,12 +41,16 @@ func (l *Loader) compareDescriptor() (*identity.Agreement, error) {
 	// These may change; checkGroups and checkSharding say when the groups may not.
 	was[identity.Lease], was[identity.Learn], was[identity.Groups] = "", "", ""
 	id, hasLog := wal.Whose(c.FS, c.WALDir())
+	l.wasEmpty = !hasLog && stored == identity.Stored{} && len(snapshotGroups(c.SnapshotFS, c.SnapDir())) == 0
 	if hasLog {
 		if id.Cluster != c.Cluster || id.Node != c.Node {
 			return a, nil // the log belongs to another node or cluster, which opening it will report
 		}
-		// The log's identity records some of the settings too. Unlike the descriptor file, it exists for older builds
-		// as well.
+		if err := c.checkHold(stored); err != nil {
+			return nil, err
+		}
+		// The log's identity records some of the settings too. Unlike the descriptor file, it exists in the data of
+		// every release.
 		logged := c.asLogged(id)
 		d := logged.descriptor()
 		was[identity.Mode], was[identity.Quorums] = d[identity.Mode], d[identity.Quorums]
@@ -91,6 +96,20 @@ func (l *Loader) compareDescriptor() (*identity.Agreement, error) {
 	return a, nil // any remaining difference is in the log's identity, and opening the log reports it
 }
 
+// checkHold refuses HoldUpgrade for a log below the lowest level. The node would store that level with its first peer, and so
+// end the hold.
+func (c *Settings) checkHold(stored identity.Stored) error {
+	if !c.HoldUpgrade || stored.Level >= feature.Lowest {
+		return nil
+	}
+	if stored == (identity.Stored{}) && wal.RefusesOlderBuilds(c.DirFS(), c.WALDir()) {
+		return nil // the operator has removed a damaged descriptor, and the peers know the level
+	}
+	return fmt.Errorf("engine: %s is at level %d, and this build cannot hold a cluster below level %d: stop all nodes and "+
+		"start them without --hold-upgrade (Config.HoldUpgrade), after which you cannot roll back; or run the previous "+
+		"build, whose data is unchanged", c.Dir, stored.Level, feature.Lowest)
+}
+
 // amend replaces the settings recorded in the log with those in the Config, and reports whether it did. That is allowed
 // only if the node has no data, and if the handshake is enabled so that its peers will check the new settings.
 func (l *Loader) amend(stored identity.Stored, hasLog bool) (bool, error) {
@@ -117,14 +136,15 @@ func (l *Loader) storeDescriptor(a *identity.Agreement) error {
 		a.Stored = identity.Stored{}
 	}
 	if (l.Bootstrap || a.Amended) && l.Handshake || l.Bootstrap && !c.Join && !l.Rejoin && !l.Unattended && !l.Simulated {
-		// A handshake lowers it if the cluster has older builds. Without one, only a new cluster starts this high.
+		// A handshake lowers it if the cluster runs the last release. Without one, only a new cluster starts this high.
 		a.Stored.Level = cmp.Or(l.FirstLevel, identity.Level)
 		a.Stored.Version = a.Version
-		a.Stored.Settled = !l.Handshake
+	} else if l.Bootstrap || l.wasEmpty {
+		a.Stored.Level = max(a.Stored.Level, feature.Lowest)
 	}
-	if (l.Bootstrap || a.Amended) && a.MarkLog != nil {
-		// Mark the log as unreadable by older builds. The first handshake undoes this if the cluster has ever run one.
-		if err := a.MarkLog(true); err != nil {
+	if a.Stored.Level > 0 { // a new, amended or replaced log has no mark yet
+		err := l.markLog()
+		if err != nil && (l.Bootstrap || a.Amended || !vfs.IsFull(err)) { // on a full disk, the next start tries again
 			return err
 		}
 	}
@@ -134,7 +154,7 @@ func (l *Loader) storeDescriptor(a *identity.Agreement) error {
 	}
 	if a.Own = a.Own.Normal(); a.Own[identity.Quorums] == identity.Majority {
 		// Use the default sizes, so that the quorums remain a majority on every node after a membership change.
-		l.SpelledQuorums, c.Quorums = c.Quorums, paxos.Quorums{}
+		c.Quorums = paxos.Quorums{}
 	}
 	// Two changes are stored only after a handshake has confirmed them: a longer lease, and a state machine name that the
 	// directory did not have before. Until then the node can grant no lease, and restarting it is enough to correct a
@@ -168,7 +188,7 @@ func (l *Loader) storeDescriptor(a *identity.Agreement) error {
 // writeOrigin marks a new data directory as restored from the data whose digest is origin. The state machine's name may
 // be empty. The node adds the other settings at its first start.
 func (c *Settings) writeOrigin(origin uint64, stateMachine string) error {
-	if err := wal.RefuseOlderBuilds(c.DirFS(), c.WALDir(), true); err != nil {
+	if err := wal.RefuseOlderBuilds(c.DirFS(), c.WALDir()); err != nil {
 		return err
 	}
 	d := identity.Descriptor{identity.Origin: fmt.Sprintf("%016x", origin), identity.StateMachine: stateMachine,
@@ -177,21 +197,11 @@ func (c *Settings) writeOrigin(origin uint64, stateMachine string) error {
 		Version: c.StateMachineVersion}.Write(c.DirFS(), c.Dir)
 }
 
-// logMarker returns a function that adds or removes the mark that makes older builds refuse this node's log. The mark
-// must be in place before the log holds a session salt, which those builds would ignore, or an entry of a higher level.
-// The function writes to disk only if the mark changes. logMarker returns nil without a handshake, because nothing would
-// then remove the mark of a new node in an older cluster.
-func (l *Loader) logMarker() func(refuse bool) error {
-	if !l.Handshake || l.Simulated {
+// markLog makes v0.1.0 and v0.2.0 refuse this node's log. They read no level, so they would misread its entries, or call them
+// corrupt and advise a repair.
+func (l *Loader) markLog() error {
+	if l.Simulated {
 		return nil
 	}
-	var known, marked bool
-	return func(refuse bool) (err error) {
-		if !known || marked != refuse {
-			err = wal.RefuseOlderBuilds(l.DirFS(), l.WALDir(), refuse)
-			known = err == nil
-			marked = refuse
-		}
-		return err
-	}
+	return wal.RefuseOlderBuilds(l.DirFS(), l.WALDir())
 }

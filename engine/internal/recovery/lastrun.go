@@ -12,7 +12,6 @@ import (
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/base/doubt"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -76,7 +75,7 @@ func (l *Loader) checkLastRun() error {
 	// AcceptTornTail covers a reboot only if it also ends a recovery from damage. A node that ignores a reboot takes its
 	// missing votes for a rollback, from which a majority cannot recover.
 	waived := l.AcceptTornTail && l.damaged()
-	asks := !l.Bootstrap && !waived && l.Descriptor.Stored.Level >= feature.VoteRequests // older peers might never answer
+	asks := !l.Bootstrap && !waived
 	rebooted := last != now || !known
 	if asks && unsynced && rebooted {
 		l.Evidence |= doubt.SawReboot

@@ -11,7 +11,6 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/base/doubt"
-	"github.com/paxbench/paxbench/internal/base/feature"
 )
 
 // A node that has rebooted with an unsynced log must ask its peers, even if it crashes before it has heard from them.
@@ -41,11 +40,10 @@ func TestRebootOutlivesCrash(t *testing.T) {
 func TestLastRun(t *testing.T) {
 	const none, stopped, now, earlier = "no file", "stopped 1\n", "unsynced now\n", "unsynced earlier\n"
 	for name, c := range map[string]struct {
-		before     string
-		l          Loader
-		olderPeers bool
-		want       doubt.Verdict
-		after      string
+		before string
+		l      Loader
+		want   doubt.Verdict
+		after  string
 	}{
 		"crash":                 {before: none, after: none},
 		"clean stop":            {before: stopped, after: none},
@@ -59,14 +57,11 @@ func TestLastRun(t *testing.T) {
 		"damaged file":          {before: "unsynce$ earlier\n", want: doubt.Rebooted, after: "unsynce$ earlier\n"},
 		"reboot, vouched":       {before: earlier, l: Loader{AcceptTornTail: true}, want: doubt.Rebooted, after: earlier},
 		"reboot, new log":       {before: earlier, l: Loader{Bootstrap: true}, after: none},
-		"reboot, older peers":   {before: earlier, l: relaxedFsync, olderPeers: true, after: now},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := newTestDir(t, 3)
-			if c.olderPeers {
-				d.bootstrap().setLevel(feature.VoteRequests - 1)
-			} else if !c.l.Bootstrap {
-				d.bootstrap().setLevel(feature.VoteRequests)
+			if !c.l.Bootstrap {
+				d.bootstrap()
 			}
 			if c.before != none {
 				d.mem.WriteFile(d.lastRunPath(), []byte(c.before))

@@ -64,7 +64,7 @@ type Loader struct {
 	Tuning    wal.Config // the log's configuration; the Loader fills in its location and identity
 	TailBytes int64      // how much of each group's chosen log is loaded into memory; the group's loop reads the rest
 	Handshake bool       // the transport performs the identity handshake
-	Simulated bool       // the node has no real clock and never meets older builds
+	Simulated bool       // the node has no real clock
 	Greeter   Greeter    // nil unless the peers are simulated
 	Host      Host
 	Log       *slog.Logger
@@ -72,9 +72,8 @@ type Loader struct {
 	// FirstLevel is the level of a new directory, or 0 for the highest. The simulator lowers it to imitate the last release.
 	FirstLevel int
 
-	// OpenLog sets these fields.
-	Descriptor     *identity.Agreement
-	SpelledQuorums paxos.Quorums // explicit sizes that were replaced by the default because they equal a majority
+	// OpenLog sets this field.
+	Descriptor *identity.Agreement
 
 	// Copied is set before Load if the directory is a copy. It may then lack votes, although its log is intact.
 	Copied bool
@@ -95,6 +94,7 @@ type Loader struct {
 	log         *wal.Log
 	groups      []loadedGroup
 	notedLength wire.LSN // how long the log has been at least; set before the replay
+	wasEmpty    bool     // the directory had no log, descriptor or snapshot, so no release has data in it
 
 	formerGroups int // the number of groups at the last start, or 0 if it has not changed
 

@@ -53,7 +53,7 @@ func ReadRecorded(dir string, cluster wire.ClusterID, node wire.NodeID) (r recor
 	}
 	saved, _ := identity.ReadSaved(c.DirFS(), filepath.Join(dir, IdentityFile))
 	// serve names every cluster that it bootstraps. Data from before v0.3.0 gets its name only at a later handshake.
-	bootstrapped := saved.Native && !stored.Restored && stored.Descriptor[identity.Mode] != ""
+	bootstrapped := saved.WithDescriptor && !stored.Restored && stored.Descriptor[identity.Mode] != ""
 	r.Unnamed = bootstrapped && r.StateMachine == ""
 	r.JustRestored = stored.Restored && (!saved.Confirmed || saved.Count == 0)
 	return r, true

@@ -319,7 +319,7 @@ func (p *refounding) writeLog(log *wal.Log, g *api.RefoundedGroup, number uint64
 
 // batchOf returns a value that holds only d.
 func batchOf(d wire.Directive) wire.Batch {
-	blk := d.Append(nil, identity.Level)
+	blk := d.Append(nil)
 	enc := make([]byte, wire.BatchHeaderSize, wire.BatchHeaderSize+len(blk))
 	wire.PutBatchHeader(enc, wire.BatchBlocks, wire.CompressNone, 1, 0, len(blk), len(blk))
 	value, err := wire.ParseBatch(append(enc, blk...))

@@ -8,7 +8,6 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/commit"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -206,7 +205,7 @@ func (l *Loop) Propose(frame *wire.Buffer, blk wire.Block, timeout uint64, done 
 
 // ProposeDirective is like Propose, for a directive of the engine.
 func (l *Loop) ProposeDirective(d wire.Directive, timeout uint64, done api.Completion) wire.Status {
-	frame := wire.GetCopy(d.Append(nil, feature.Lowest))
+	frame := wire.GetCopy(d.Append(nil))
 	blk, _, err := wire.ParseBlock(frame.Bytes())
 	if err != nil {
 		panic("BUG: engine: " + err.Error())

@@ -3,7 +3,6 @@ package replica
 import (
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -36,7 +35,7 @@ func (t *stamper) next() (s stamp, ok bool) {
 			return stamp{}, false
 		}
 		time := wire.Directive{Kind: wire.DirectiveTime, Value: uint64(now)}
-		s.encoded = time.Append(s.encoded, feature.Lowest)
+		s.encoded = time.Append(s.encoded)
 		s.blocks++
 	}
 	if rise.Level != 0 {

@@ -68,7 +68,7 @@ func TestProposeIsChecked(t *testing.T) {
 		"a writer":       {certs.Write, 1, command, wire.StatusOK},
 		"a reader":       {certs.Read, 1, command, wire.StatusForbidden},
 		"no such group":  {certs.Write, 2, command, wire.StatusInvalid},
-		"a cluster UUID": {certs.Admin, 1, wire.AppendFounding(nil, wire.FoundingMin, wire.FoundingAnew), wire.StatusInvalid},
+		"a cluster UUID": {certs.Admin, 1, wire.Directive{Kind: wire.DirectiveUUID, Value: wire.FoundingMin, Arg: uint8(wire.FoundingAnew)}.Append(nil), wire.StatusInvalid},
 	} {
 		n := &testNode{role: c.role}
 		f := wire.NewPropose(len(c.block))

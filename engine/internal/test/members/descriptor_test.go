@@ -63,7 +63,7 @@ func TestWrongSettingIsRefused(t *testing.T) {
 			testcluster.Eventually(t, "both sides report the difference", func() bool {
 				const format = "node %d has %s %s, but node %d has %s"
 				s := rig.Parts(c.Nodes[1]).TCP.Stats()
-				return s.Rejections()[transport.RejectSettings] > 0 &&
+				return s.Rejected[transport.RejectSettings] > 0 &&
 					strings.Contains(differences(c.Nodes[1]),
 						fmt.Sprintf(format, 3, test.setting, test.wrong, 1, test.right)) &&
 					strings.Contains(differences(c.Nodes[3]), fmt.Sprintf(format, 1, test.setting, test.right, 3, test.wrong))

@@ -92,10 +92,7 @@ func newMixedCluster(t *testing.T, tcp bool, b build, extras ...uint64) *mixedCl
 		config.NewStateMachine = func(wire.GroupID) engine.StateMachine { return b(extra) }
 		config.Rejoin = c.rejoin
 	})
-	testcluster.Eventually(t, "the replicas have hashes", func() bool {
-		c.Propose("old")
-		return rig.Parts(c.Leader()).Admission.EntryLevel() > 0
-	})
+	c.Propose("old")
 	c.Propose("old")
 	return c
 }

@@ -155,7 +155,7 @@ func staysAt(c *rig.Cluster, want int) {
 	for _, n := range c.Nodes {
 		if reg := rig.Parts(n).Admission.Registry(); reg != nil {
 			testcluster.Eventually(c.T, "all peers are admitted", func() bool {
-				return reg.AllDescribed(rig.Stages(n.Group(1)).Loop.Members().Replicas())
+				return reg.AllAdmitted(rig.Stages(n.Group(1)).Loop.Members().Replicas())
 			})
 			reg.RaiseLevel(rig.Stages(n.Group(1)).Loop.Members().Replicas(),
 				identity.Levels{Level: identity.Level, Version: want + 1})
@@ -422,7 +422,7 @@ func TestVersionsAtRandom(t *testing.T) {
 func TestLaterLevelStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := rig.NewCluster(t, 1, false, nil).Leader()
-		f := wire.GetCopy(wire.AppendLevel(nil, identity.Level+1))
+		f := wire.GetCopy(wire.Directive{Kind: wire.DirectiveLevels, Arg: identity.Level + 1}.Append(nil))
 		blk, _, _ := wire.ParseBlock(f.Bytes())
 		rig.Stages(n.Group(1)).Loop.Propose(f, blk, 0, engine.CompletionFunc(func(*engine.Result) {}))
 		if err := n.Wait(); err == nil || !strings.Contains(err.Error(), fmt.Sprint("is at level ", identity.Level+1)) {

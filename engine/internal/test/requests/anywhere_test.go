@@ -243,33 +243,3 @@ func testDoSaysWhatHappened(t *testing.T) {
 		}
 	}
 }
-
-// amongOldBuilds is a transport whose handshakes show that no peer supports the newer frames.
-type amongOldBuilds struct{ transport.Transport }
-
-func (amongOldBuilds) ServesFollowers(id wire.NodeID) (ok, known bool) { return false, id != 0 }
-
-// TestOldLeaderGetsNoNewFrames checks that a follower redirects its callers, because an older leader would close the
-// connection on a frame that it does not know.
-func TestOldLeaderGetsNoNewFrames(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, testOldLeaderGetsNoNewFrames)
-}
-
-func testOldLeaderGetsNoNewFrames(t *testing.T) {
-	c := newCounters(t, func(c *engine.Config) { c.Tick, c.Transport = 0, amongOldBuilds{c.Transport} })
-	c.Net.Filter(func(_, _ wire.NodeID, f *wire.Buffer) bool {
-		if h, _ := wire.ParseHeader(f.Bytes()); h.Kind == wire.KindForward || h.Kind == wire.KindReadIndex {
-			t.Errorf("a node sent %v", h.Kind)
-		}
-		return true
-	})
-	leader, follower := c.roles()
-	g := c.Nodes[follower].Group(1)
-	_, err := g.Do(t.Context(), nil)
-	for _, err := range []error{err, g.ReadBarrier(t.Context())} {
-		if other := (*engine.NotLeaderError)(nil); !errors.As(err, &other) || other.Leader != leader {
-			t.Errorf("got %v, want a redirect to node %d", err, leader)
-		}
-	}
-}

@@ -101,7 +101,7 @@ func testReplicatedTime(t *testing.T) {
 	c := rig.NewCluster(t, 1, false, func(c *engine.Config) {
 		c.NewStateMachine = func(wire.GroupID) engine.StateMachine { return &rig.TimeTeller{} }
 	})
-	forged := wire.GetCopy(wire.AppendTime(nil, 1<<62))
+	forged := wire.GetCopy(wire.Directive{Kind: wire.DirectiveTime, Value: 1 << 62}.Append(nil))
 	if err := c.Leader().Group(1).ProposeBlock(forged, engine.CompletionFunc(func(*engine.Result) {})); !errors.Is(err,
 		engine.ErrInvalid) {
 		t.Errorf("a client's time: %v", err)

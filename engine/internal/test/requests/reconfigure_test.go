@@ -19,7 +19,6 @@ import (
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/diskkv"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -233,39 +232,6 @@ func TestChangeMembersKeepsItsError(t *testing.T) {
 			t.Errorf("got %T: %v", err, err)
 		}
 	})
-}
-
-// TestEnsureMembersWithOlderLeader hides the descriptors, which a leader of an older build does not send. The follower
-// must not send it a request that it would count as invalid, and must say where to go instead.
-func TestEnsureMembersWithOlderLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := growing{newCounters(t, func(c *engine.Config) { c.Transport = withoutDescriptors{c.Transport, t} })}
-		leader, follower := c.roles()
-		_, err := c.ensure(follower, 5*time.Second, paxos.Change{Remove: follower})
-		if engine.MayBeDone(err) ||
-			!strings.Contains(err.Error(), fmt.Sprintf("node %d leads, and may run an older", leader)) {
-			t.Errorf("on the follower: %v", err)
-		}
-		if _, err := c.ensure(leader, 5*time.Second, paxos.Change{Remove: follower}); err != nil {
-			t.Errorf("on the leader: %v", err)
-		}
-	})
-}
-
-type withoutDescriptors struct {
-	transport.Transport
-	t *testing.T
-}
-
-func (w withoutDescriptors) Send(to wire.NodeID, f *wire.Buffer) bool {
-	switch h, _ := wire.ParseHeader(f.Bytes()); h.Kind {
-	case wire.KindSnapChunk:
-		f.Release()
-		return true
-	case wire.KindForward:
-		w.t.Error("a node forwarded a request")
-	}
-	return w.Transport.Send(to, f)
 }
 
 // TestJoinShowsSnapshotProgress holds back the end of a snapshot. The new node has applied nothing yet, so only the

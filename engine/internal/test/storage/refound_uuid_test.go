@@ -163,8 +163,8 @@ func TestJoinBesideOldCluster(t *testing.T) {
 	d := successor(c, false, refusing(t, 1<<30, []uint64{old}))
 	d.Stop(1)
 	addToGroups(d, 2, false, c.Members[2], func(n *engine.Node) bool {
-		// The survivor hangs up at once, but the new node keeps what it has learned about the survivor's build.
-		met := rig.Parts(n).Admission.Registry().WithoutReadReplicas([]wire.NodeID{3}) == 0
+		// The survivor hangs up at once, but the new node keeps what it has heard from it.
+		met := len(rig.Parts(n).Admission.Registry().PeersToPoll([]wire.NodeID{3}, true)) > 0
 		if met {
 			c.Stop(3)
 			d.Start(1)

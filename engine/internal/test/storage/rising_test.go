@@ -6,7 +6,6 @@ import (
 	"os"
 	"strconv"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
@@ -29,7 +28,7 @@ func epochAndTime(c *rig.Cluster) (epoch wire.Ballot, at int64) {
 func jumpTime(c *rig.Cluster, to time.Time) {
 	c.T.Helper()
 	testcluster.Eventually(c.T, "the wrong time is logged", func() bool {
-		f, done := wire.GetCopy(wire.AppendTime(nil, to.UnixNano())), make(chan error, 1)
+		f, done := wire.GetCopy(wire.Directive{Kind: wire.DirectiveTime, Value: uint64(to.UnixNano())}.Append(nil)), make(chan error, 1)
 		blk, _, _ := wire.ParseBlock(f.Bytes())
 		if rig.Stages(c.Leader().Group(1)).Loop.Propose(f, blk, 0,
 			engine.CompletionFunc(func(r *engine.Result) { done <- r.Err() })) != wire.StatusOK {
@@ -178,19 +177,4 @@ func testResetTime(t *testing.T, store func(*engine.Config)) {
 	if _, at := epochAndTime(c); at < before || at > time.Now().UnixNano() {
 		t.Errorf("the time is %v at %v", time.Unix(0, at), time.Now())
 	}
-}
-
-// A member that has not shown its build might ignore a reset, and its state would then differ.
-func TestResetTimeNeedsEveryMember(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := rig.NewCluster(t, 2, false, func(c *engine.Config) {
-			tellingTime(func(*engine.Config) {})(c)
-			c.Members = map[wire.NodeID]string{1: c.Members[1], 2: c.Members[2], 3: "silent:1"}
-		})
-		c.Propose("a")
-		time.Sleep(time.Minute)
-		if err := c.Leader().Group(1).ResetTime(t.Context()); !errors.Is(err, engine.ErrNotUpgraded) {
-			t.Error(err)
-		}
-	})
 }

@@ -1,13 +1,12 @@
 package wire
 
 import (
-	"bytes"
 	"reflect"
 	"testing"
 )
 
-// legacyMessages pairs each message with what v0.5.0 sends for it.
-var legacyMessages = []struct{ own, legacy Message }{
+// oldMessages pairs each message with what v0.9.0 may send for it.
+var oldMessages = []struct{ own, old Message }{
 	{Message{Kind: KindInvite, Round: 0xd1, Chosen: 9}, Message{Kind: KindSeen, Round: 0xd1, Chosen: 9}},
 	{Message{Kind: KindDescriptor, Data: []byte("mode multi\n")}, chunkOf("mode multi\n")},
 	{Message{Kind: KindHashes, Data: AppendHashes(nil, []Hash{{4, 5, false}, {6, 1<<64 - 1, true}})},
@@ -18,8 +17,8 @@ func chunkOf(text string) Message {
 	return Message{Kind: KindSnapChunk, Total: uint64(len(text)), Data: []byte(text)}
 }
 
-// legacyDirectives pairs each directive with what v0.5.0 logs for it.
-var legacyDirectives = []struct {
+// oldDirectives pairs each directive with what v0.5.0 logs for it.
+var oldDirectives = []struct {
 	Directive
 	session SessionID
 	first   string
@@ -36,42 +35,33 @@ var legacyDirectives = []struct {
 
 func directivesBatch() []byte {
 	p := make([]byte, BatchHeaderSize)
-	for _, d := range legacyDirectives {
-		p = d.Append(p, 3)
+	for _, d := range oldDirectives {
+		p = d.Append(p)
 	}
-	PutBatchHeader(p, BatchBlocks, CompressNone, len(legacyDirectives), 0, len(p)-BatchHeaderSize, len(p)-BatchHeaderSize)
+	PutBatchHeader(p, BatchBlocks, CompressNone, len(oldDirectives), 0, len(p)-BatchHeaderSize, len(p)-BatchHeaderSize)
 	return p
 }
 
-// TestLegacyMessages checks that a peer below level 3 gets exactly what its release would send. It would close the
-// connection on a newer kind.
-func TestLegacyMessages(t *testing.T) {
-	for _, c := range legacyMessages {
-		for level, want := range map[int]Message{2: c.legacy, 3: c.own} {
-			m := c.own
-			m.ForLevel(level)
-			if !reflect.DeepEqual(m, want) {
-				t.Errorf("level %d: sent as %+v, want %+v", level, m, want)
-			}
-			m.FromLegacy()
+// TestOldMessages checks that both encodings of a message are read alike.
+func TestOldMessages(t *testing.T) {
+	for _, c := range oldMessages {
+		for _, m := range []Message{c.old, c.own} {
+			m.FromOldEncoding()
 			if !reflect.DeepEqual(m, c.own) {
-				t.Errorf("level %d: read as %+v, want %+v", level, m, c.own)
+				t.Errorf("read as %+v, want %+v", m, c.own)
 			}
 		}
 	}
 }
 
-// TestLegacyDirectives checks both encodings of each directive. Replicas would diverge if one build misread another's, or
+// TestOldDirectives checks both encodings of each directive. Replicas would diverge if a build misread an old log, or
 // took a client's block for a directive.
-func TestLegacyDirectives(t *testing.T) {
-	for _, c := range legacyDirectives {
+func TestOldDirectives(t *testing.T) {
+	for _, c := range oldDirectives {
 		first := Seq(le.Uint64([]byte(c.first)))
-		for _, level := range []int{2, 3} {
-			p := c.Append(nil, level)
-			b, _, err := ParseBlock(p)
-			if err != nil || b.Directive() != c.Directive || b.Count() != 0 ||
-				bytes.Equal(p, block(c.session, first, c.acked)) != (level == 2) {
-				t.Errorf("%+v at level %d is %x: %v", c.Directive, level, p, err)
+		for _, p := range [][]byte{c.Append(nil), block(c.session, first, c.acked)} {
+			if b, _, err := ParseBlock(p); err != nil || b.Directive() != c.Directive || b.Count() != 0 {
+				t.Errorf("%x is not read as %+v: %v", p, c.Directive, err)
 			}
 		}
 		for _, p := range [][]byte{block(7, first, c.acked), block(c.session, 1, c.acked), block(c.session, first, c.acked, nil)} {
@@ -85,7 +75,7 @@ func TestLegacyDirectives(t *testing.T) {
 // TestMalformedDirectivesAndHashes changes one byte at a time to a value that no encoder writes.
 func TestMalformedDirectivesAndHashes(t *testing.T) {
 	for _, c := range [][2]byte{{0, 1}, {11, 0x80}, {16, 0}, {17, 1}, {24, 1}, {27, 1}, {27, 4}, {27, 7}, {28, 1}} {
-		p := Directive{DirectiveLevels, 1, 3}.Append(nil, 3)
+		p := Directive{DirectiveLevels, 1, 3}.Append(nil)
 		p[c[0]] = c[1]
 		if _, _, err := ParseBlock(append(p, 0)); err == nil {
 			t.Errorf("the block %x is accepted", p)
