@@ -118,7 +118,7 @@ LONG_TESTS = $(shell awk -F '[ ()]' '/^func /{name=$$2} /testlong\.(Only|Enabled
 LONG_PACKAGES = $(filter $(shell $(GO) list $(or $(PACKAGES),./...)),$(shell $(GO) list ./cmd/paxbench $(sort $(dir $(LONG_FILES)))))
 
 long: export TEST_LONG := 1
-long: ## the long tests: searches and sweeps at full size, costly cluster scenarios, and upgrades from the releases; needs the repository's history (PACKAGES=./engine/... for some)
+long: ## the long tests: searches and sweeps at full size, costly cluster scenarios, and upgrades from the last release; needs the repository's history (PACKAGES=./engine/... for some)
 	$(call gotest,-p 2 -parallel 3 -timeout 40m -run '^($(LONG_TESTS))$$' \
 	  $(or $(LONG_PACKAGES),$(error found no long test in '$(PACKAGES)'; name packages like ./engine)))
 
@@ -212,7 +212,7 @@ planted: ## known bugs, one at a time, that the simulator, the core's schedules 
 	$(call gotest,-tags planted -timeout 90m -run '^TestPlanted/($(value RUN))' $(or $(PACKAGES),$(PLANTED)),-logs)
 
 upgrade-test: export TEST_LONG := 1
-upgrade-test: ## clusters of each release in every mode, upgraded node by node under load, and back; needs the repository's history
+upgrade-test: ## clusters of the last release in every mode, upgraded node by node under load, and back; needs the repository's history
 	$(call gotest,-timeout 30m -run '^TestUpgrade' ./cmd/paxbench -upgrade.long,-v)
 
 compose-test: ## build the image, and follow the manual's recipes for Compose; needs Docker and the repository's history, but pulls no image

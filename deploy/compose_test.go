@@ -234,7 +234,7 @@ func TestCompose(t *testing.T) {
 	testrelease.Run(t, root, "docker", "version")
 	testrelease.Run(t, root, "go", "build", "-o", bin, "./cmd/paxbench")
 	o.env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "NAME="+o.name, "COMPOSE="+compose, "ROOT="+root,
-		"TMPDIR="+t.TempDir(), "OLD="+testrelease.Build(t, testrelease.Commits[len(testrelease.Commits)-1]))
+		"TMPDIR="+t.TempDir(), "OLD="+testrelease.Build(t, testrelease.Last))
 	t.Cleanup(func() {
 		o.run(`docker ps -a --format '{{.Names}}' | grep "^$NAME[-_]" | xargs -r docker rm -f
 docker volume ls -q | grep "^$NAME[-_]" | xargs -r docker volume rm

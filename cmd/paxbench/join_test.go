@@ -68,21 +68,16 @@ func TestJoinVia(t *testing.T) {
 func TestUpgradeWithJoinVia(t *testing.T) {
 	testlong.Only(t)
 	t.Parallel()
-	c := &upgradeCluster{memberCluster: founders(t, 10, 3), old: testrelease.Build(t, withLevel2)}
+	c := &upgradeCluster{memberCluster: founders(t, 10, 3), old: testrelease.Build(t, testrelease.Last)}
 	l := c.bootstrapOld()
 	c.startWithoutPeers("[1 2 3 4]", 4, "--join-via", c.addrs[1])
-	testcluster.Eventually(t, "node 4 leads", func() bool {
-		code, _, _ := c.admin("transfer", "--to", "4")
-		return code == exitOK
-	})
+	c.lead(4)
 	c.startWithoutPeers("[1 2 3 4 6]", 6, "--join-via", c.addrs[1])
 	for id := range wire.NodeID(3) {
 		c.swap(program, id+1)
 		l.goesOn(t)
 	}
-	for id := range c.servers {
-		testcluster.Eventually(t, "the level is the highest", func() bool { return c.hasLevel(id, feature.Highest) })
-	}
+	c.awaitLevel(feature.Highest)
 	c.startWithoutPeers("[1 2 3 4 6 10]", 10, "--join-via", c.addrs[1])
 	c.startWithoutPeers("[1 2 3 4 6 10]", 8, "--join", "--start", "auto")
 	c.audit(l, 1, 4, 10)
@@ -93,7 +88,6 @@ func TestUpgradeWithJoinVia(t *testing.T) {
 			t.Errorf("the old build with %v: %v\n%s", args, err, out)
 		}
 	}
-	c.oldRefuses("its layout is 6", "restore", backup, "--to", filepath.Join(t.TempDir(), "data"))
 }
 
 // TestOneCommandLine gives each node one command line, and only the first node the settings. The lines must bootstrap one

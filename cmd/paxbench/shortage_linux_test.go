@@ -295,39 +295,6 @@ func TestFullMemoryIsRescued(t *testing.T) {
 	c.servers[1].awaitLog(t, "the memory limit has changed")
 }
 
-// Short nodes must only warn while a member runs v0.6.0, which would execute the refused writes. Afterwards, the running
-// quorum decides.
-func TestUpgradeToCeilings(t *testing.T) {
-	testlong.Only(t)
-	t.Parallel()
-	old := testrelease.Build(t, "801ef620")
-	ownMounts(t)
-	c := &upgradeCluster{memberCluster: founders(t, 3, 3), old: old}
-	for id := range wire.NodeID(3) {
-		c.run(old, id+1, "--bootstrap")
-	}
-	raw := dialRaw(t, c.addrs[1], c.addrs[2], c.addrs[3])
-	awaitGrowth(raw, kv.StatusOK)
-	var g shownCgroup
-	for id := range wire.NodeID(2) {
-		c.servers[id+1].end(t)
-		g = exhaustedCgroup(t)
-		g.start(c.memberCluster, id+1)
-	}
-	testcluster.Eventually(t, "status warns", func() bool {
-		_, out, _ := c.admin("status")
-		return strings.Contains(out, "node 2 is short of memory") && strings.Contains(out, "3 of 3 members answer")
-	})
-	kvAt(c.memberCluster, 1, "put k v", exitOK, "")
-	c.swap(program, 3)
-	awaitGrowth(raw, kv.StatusQuota)
-	g.set("memory.stat", "anon 0")
-	awaitGrowth(raw, kv.StatusOK)
-	c.kill(3)
-	awaitGrowth(raw, kv.StatusQuota)
-	c.oldRefuses("the cluster is at level 7", c.args(3)...)
-}
-
 // exhaustedCgroup returns a cgroup whose memory other processes have taken.
 func exhaustedCgroup(t *testing.T) shownCgroup {
 	g := shownCgroup{t, t.TempDir()}
@@ -336,64 +303,19 @@ func exhaustedCgroup(t *testing.T) shownCgroup {
 	return g
 }
 
-// The locks of all releases must work at a ceiling. --shortage-warn-only must lift that ceiling, and keep the warning.
+// Locks must work at a ceiling. --shortage-warn-only must lift that ceiling, and keep the warning.
 func TestShortageAllowsLocksAndHasOffSwitch(t *testing.T) {
 	testlong.Only(t)
 	t.Parallel()
-	clients := []string{program, testrelease.Build(t, withLevel1), testrelease.Build(t, withLevel2)}
 	ownMounts(t)
 	c := founders(t, 1, 1)
 	g := exhaustedCgroup(t)
 	g.start(c, 1, "--bootstrap")
 	raw := dialRaw(t, c.addrs[1])
 	awaitGrowth(raw, kv.StatusQuota)
-	for _, client := range clients {
-		testrelease.Run(t, "", client, "kv", "lock", rand.Text(), "--ttl", "1m", "--targets", c.addrs[1], "--cluster-id", "7",
-			"--", "true")
-	}
+	testrelease.Run(t, "", program, "kv", "lock", "l", "--ttl", "1m", "--targets", c.addrs[1], "--cluster-id", "7", "--", "true")
 	c.servers[1].end(t)
 	g.start(c, 1, "--shortage-warn-only")
 	c.servers[1].awaitLog(t, "only its reserve of memory")
 	awaitGrowth(raw, kv.StatusOK)
-}
-
-// While a member runs v0.7.0, short nodes must keep old receipts and refuse plain locks as it does. Afterwards, the receipts
-// must go without any further write.
-func TestUpgradeToReceiptExpiry(t *testing.T) {
-	testlong.Only(t)
-	t.Parallel()
-	old := testrelease.Build(t, "b925f08d")
-	ownMounts(t)
-	c := &upgradeCluster{memberCluster: founders(t, 3, 3), old: old}
-	for id := range wire.NodeID(3) {
-		c.run(old, id+1, "--bootstrap")
-	}
-	raw := dialRaw(t, c.addrs[1], c.addrs[2], c.addrs[3])
-	awaitGrowth(raw, kv.StatusOK)
-	for id := range wire.NodeID(2) {
-		c.servers[id+1].end(t)
-		exhaustedCgroup(t).start(c.memberCluster, id+1)
-	}
-	awaitGrowth(raw, kv.StatusQuota)
-	once := func(id int, age time.Duration, key string) kv.Status {
-		return raw.status(kv.AppendOnce(nil, fmt.Sprint(id), time.Now().Add(-age), kv.AppendDelete(nil, []byte(key))))
-	}
-	const young = 600 // enough old ones precede it for every part of the store
-	for id := range young {
-		once(id, time.Hour, "a")
-	}
-	once(young, 0, "a")
-	lock := kv.AppendPutIf(nil, []byte("lock"), nil, kv.PutOptions{IfAbsent: true, TTL: time.Hour})
-	if once(0, 0, "b") != kv.StatusReused || raw.status(lock) != kv.StatusQuota {
-		t.Fatal("the store does not behave like v0.7.0")
-	}
-	c.swap(program, 3)
-	for id := range young {
-		testcluster.Eventually(t, "an old receipt is gone", func() bool { return once(id, time.Hour, "b") != kv.StatusReused })
-	}
-	if once(young, 0, "b") != kv.StatusReused || raw.status(lock) != kv.StatusOK {
-		t.Error("the young receipt is gone, or the lock is refused")
-	}
-	c.kill(3)
-	c.oldRefuses("the cluster is at level 7", c.args(3)...)
 }

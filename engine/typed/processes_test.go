@@ -108,18 +108,13 @@ func ledgerEntries(p *process, word string) (entries []string) {
 	return entries
 }
 
-// A cluster of a release, without or with schemas, is upgraded under load, with kills, a rollback and wrong builds. It must
+// A cluster of the last release is upgraded under load, with kills, a rollback and wrong builds. It must
 // keep every acknowledged entry exactly once, and report no divergence.
 func TestUpgradeFromRelease(t *testing.T) {
 	testlong.Only(t)
-	t.Run("v0.6.0", func(t *testing.T) { upgradeFrom(t, "801ef620", "has not recorded its schema") })
-	t.Run("v0.7.0", func(t *testing.T) { upgradeFrom(t, "b925f08d", "does not fit the cluster's schema") })
-}
-
-func upgradeFrom(t *testing.T, commit, refusal string) {
 	source, err := os.ReadFile("testdata/ledger/main.go")
 	check(t, err)
-	released := compile(t, testrelease.Extract(t, commit), string(source))
+	released := compile(t, testrelease.Extract(t, testrelease.Last), string(source))
 	current := compile(t, ".", string(source))
 	addrs := freeAddrs(t)
 	root := t.TempDir()
@@ -144,16 +139,13 @@ func upgradeFrom(t *testing.T, commit, refusal string) {
 	}
 	deploy(released, "first", "", "1", "2", "3")
 	awaitAll("ready at")
-	deploy(current, "renamed", refusal, "1")
+	deploy(current, "renamed", "does not fit the cluster's schema", "1")
 	deploy(released, "first", "ready at", "1")
 	deploy(current, "first", "ready at", "1", "2")
 	time.Sleep(11 * time.Second) // the two releases compare their hashes
 	deploy(released, "first", "ready at", "2")
 	deploy(current, "first", "ready at", "2", "3")
 	awaitAll(fmt.Sprint("cluster_level=", feature.Highest))
-	if commit == "801ef620" {
-		running["1"].out.await(t, "snapshot written") // with the schema
-	}
 	deploy(current, "renamed", `Key of the argument of "add" is missing`, "1")
 	running["1"].kill()
 	check(t, os.RemoveAll(filepath.Join(root, "1")))

@@ -155,7 +155,7 @@ func (s *site) restore() bool {
 			s.fail(4, "restore failed: %s", p.printed())
 		}
 	}
-	if s.chance(2) && strings.Contains(s.quietly(patient, "restore", "--help").printed(), "--peers") {
+	if s.chance(2) {
 		for _, n := range nodes {
 			restore(n, "--peers", peersFlag(nodes))
 			s.start(n)

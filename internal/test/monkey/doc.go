@@ -22,7 +22,7 @@
 //	make monkey SEQUENCES=300                                   # new seeds
 //	make monkey SEED=17 SEQUENCES=1                             # one seed again
 //	make monkey MONKEYFLAGS='-monkey.steps=three:0,wipe:2,stop:1' # a printed sequence
-//	make monkey MONKEYFLAGS=-monkey.commit=ba983e5              # an earlier build
+//	make monkey MONKEYFLAGS=-monkey.commit=9649f3bd             # an earlier build
 //
 // TestCoordination uses the same processes to check locks, conditions, expiry and watches under faults.
 package monkey

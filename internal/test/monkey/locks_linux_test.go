@@ -56,12 +56,12 @@ func (s *site) awaitStoreLevel(level uint64) {
 	}
 }
 
-// Each release takes a lock in its own way. Holders of v0.4.0, v0.5.0 and this build compete while the cluster is
-// upgraded through all three. They must exclude each other, and each build must get the lock at each level.
+// Holders of the last release and of this build compete for a lock while the cluster is upgraded.
+// They must exclude each other, and each build must get the lock at each level.
 func TestMixedLockHoldersAtLength(t *testing.T) {
 	testlong.Only(t)
-	binaries := []string{testrelease.Build(t, "89d753ca"), testrelease.Build(t, "67339fb4"), program}
-	levels := []uint64{1, 2, feature.Highest}
+	binaries := []string{testrelease.Build(t, testrelease.Last), program}
+	levels := []uint64{feature.Lowest, feature.Highest}
 	s := newSite(t, builds{tested: program})
 	defer func() {
 		if s.close(); s.failure != nil {
@@ -72,7 +72,7 @@ func TestMixedLockHoldersAtLength(t *testing.T) {
 	for id := range 3 {
 		s.newNode(id+1, "--start", "auto")
 	}
-	var served [3]atomic.Int64
+	var served [2]atomic.Int64
 	var done atomic.Bool
 	var workers sync.WaitGroup
 	stop := func() {
@@ -84,8 +84,8 @@ func TestMixedLockHoldersAtLength(t *testing.T) {
 	for i := range 3 * len(binaries) {
 		workers.Go(func() {
 			for !done.Load() {
-				if p := s.spawn(binaries[i%3], args...); p.exitsWithin(patient) && p.code() == 0 {
-					served[i%3].Add(1)
+				if p := s.spawn(binaries[i%2], args...); p.exitsWithin(patient) && p.code() == 0 {
+					served[i%2].Add(1)
 				}
 			}
 		})
@@ -102,13 +102,13 @@ func TestMixedLockHoldersAtLength(t *testing.T) {
 			served[build].Store(0)
 		}
 		for n := range int64(20) {
-			if !s.eventually(func() bool { return min(served[0].Load(), served[1].Load(), served[2].Load()) > n }) {
+			if !s.eventually(func() bool { return min(served[0].Load(), served[1].Load()) > n }) {
 				t.Error("a build does not get the lock")
 				break
 			}
 		}
-		t.Logf("level %d: v0.4.0 held the lock %d times, v0.5.0 %d times, this build %d times", levels[i], served[0].Load(),
-			served[1].Load(), served[2].Load())
+		t.Logf("level %d: the last release held the lock %d times, this build %d times", levels[i], served[0].Load(),
+			served[1].Load())
 	}
 	stop()
 	t.Logf("%d acquisitions", s.checkHolders())

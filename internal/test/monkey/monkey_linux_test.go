@@ -65,12 +65,9 @@ func chosenSequences(t *testing.T) (all []sequence, first uint64) {
 // TestMonkey runs sequences of operator actions and mistakes. The package comment lists what it checks.
 func TestMonkey(t *testing.T) {
 	testlong.Only(t)
-	b := builds{tested: program}
+	b := builds{tested: program, release: testrelease.Build(t, testrelease.Last)}
 	if *commit != "" {
 		b.tested = testrelease.Build(t, *commit)
-	}
-	for _, release := range testrelease.Commits {
-		b.releases = append(b.releases, testrelease.Build(t, release))
 	}
 	if *given != "" {
 		steps, err := parseSequence(*given)

@@ -24,8 +24,8 @@ var patient = 45 * time.Second
 
 // builds holds the paths of paxbench binaries.
 type builds struct {
-	tested   string
-	releases []string
+	tested  string
+	release string
 }
 
 // A site is the environment in which the simulated operator works: a directory, the processes that run in it, and what
@@ -337,8 +337,8 @@ func (s *site) launch(n *node, once ...string) {
 	}
 	args = slices.Concat(args, usual, n.wrong, once)
 	build := "paxbench"
-	if i := slices.Index(s.releases, n.binary); i >= 0 {
-		build = fmt.Sprintf("paxbench-release-%d", i+1)
+	if n.binary == s.release {
+		build = "paxbench-release"
 	}
 	s.note("%s %s &", build, strings.Join(args, " "))
 	n.process = s.spawn(n.binary, args...)

@@ -121,12 +121,11 @@ func (s *site) grow() {
 	s.heal()
 }
 
-// setUpRelease creates a cluster of a released build, and upgrades it node by node, with crashes and one rollback.
+// setUpRelease creates a cluster of the last release, and upgrades it node by node, with crashes and one rollback.
 func (s *site) setUpRelease() bool {
-	release := oneOf(s, s.releases...)
 	nodes := s.initialMembers(3)
 	for _, n := range nodes {
-		n.binary = release
+		n.binary = s.release
 		s.firstStart(n)
 	}
 	s.load()
@@ -134,7 +133,7 @@ func (s *site) setUpRelease() bool {
 	for i, at := range s.rand.Perm(3) {
 		builds := []string{s.tested}
 		if i < 2 && s.chance(3) {
-			builds = append(builds, release, s.tested)
+			builds = append(builds, s.release, s.tested)
 		}
 		for _, nodes[at].binary = range builds {
 			s.restart(nodes[at])

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// Commits lists the releases, oldest first. Every later build must stay compatible with all of them.
+// Commits lists the releases, oldest first. Every later build must open the data of all of them.
 var Commits = []string{
 	"994317a",
 	"ba983e5",
@@ -23,6 +23,12 @@ var Commits = []string{
 	"a479e057",
 	"9649f3bd",
 }
+
+// Last is the only release beside which this build runs. BeforeLast is the newest one that it refuses.
+var (
+	Last       = Commits[len(Commits)-1]
+	BeforeLast = Commits[len(Commits)-2]
+)
 
 // checkout returns the root of the repository.
 func checkout(t testing.TB) string {
