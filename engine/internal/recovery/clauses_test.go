@@ -201,8 +201,10 @@ func TestUsedDirectoryIsNotNew(t *testing.T) {
 			d.must(d.mem.MkdirAll(d.StoreDir(1)))
 			d.mem.WriteFile(filepath.Join(d.StoreDir(1), "db"), []byte("state"))
 		}},
-		"two members": {2, Loader{Unattended: true}, withSnapshot},
-		"joined":      {3, Loader{Unattended: true}, func(d *testDir) { withSnapshot(d); d.Join = true }},
+		"a quorum of one": {3, Loader{Unattended: true}, func(d *testDir) {
+			withSnapshot(d)
+			d.Quorums = paxos.Quorums{Prepare: 3, Accept: 1}
+		}},
 	} {
 		d := newTestDir(t, c.size)
 		c.edit(d)
@@ -348,15 +350,15 @@ func TestWhichChangeIsChosen(t *testing.T) {
 	}
 }
 
-// TestChangedMembersCannotRejoin checks that a change in any group, or having joined, rules out a rejoin. The node would
-// recover its votes from a quorum of the wrong members.
-func TestChangedMembersCannotRejoin(t *testing.T) {
+// TestChangeInAnyGroupCounts checks that a later group does not hide a change, and that a log shows that its node has joined.
+func TestChangeInAnyGroupCounts(t *testing.T) {
 	c, s := paxos.Config{Nodes: []wire.NodeID{1, 2, 3}}.WithDefaults(), api.Situation{Node: 1}
 	changed, unchanged := memberScan{known: c.Founding()}, memberScan{known: c.Founding()}
 	vote := recordOf(wire.KindLearn, 1, 1, 1, 0, changeOfMembers())
 	changed.load(&vote)
 	addGroup(&s, &changed, c)
-	if addGroup(&s, &unchanged, c); s.CanRejoin() {
+	addGroup(&s, &unchanged, c)
+	if !s.Changed {
 		t.Errorf("after a change: %+v", s)
 	}
 	if !(Settings{}).asLogged(wal.Identity{Protocol: "multi joined groups=2"}).Join {

@@ -118,7 +118,9 @@ func TestStatusBlamesOddNode(t *testing.T) {
 			n[1].report.Links[0] = health.Link{Peer: 1, Error: "no", Reason: "wrong_version"}
 		}},
 		{"members remove 3", []wire.NodeID{3}, func(_ members, n nodes) {
-			n[0].report.Changed, n[2].report.Waits = true, "why"
+			n[0].report.Changed = true
+			n[0].report.NeedsAll = true
+			n[2].report.Waits = "why"
 			n[0].report.Links[1] = health.Link{Peer: 3, Error: "no", Reason: "forgotten_votes"}
 		}},
 	} {
@@ -190,7 +192,9 @@ func TestStatusMayStopOne(t *testing.T) {
 		{3, StateAttention, "node 1: stop it, move its data directory aside, and start it with --start auto",
 			func(_ members, n nodes, _ *inspection) { sample(n[0]).Hash = 2 }},
 		{3, StateAttention, "members remove 2", func(_ members, n nodes, _ *inspection) {
-			sample(n[1]).Hash, n[0].report.Changed = 2, true
+			sample(n[1]).Hash = 2
+			n[0].report.Changed = true
+			n[0].report.NeedsAll = true
 		}},
 		{2, StateAttention, "No majority agrees", func(_ members, n nodes, _ *inspection) { sample(n[1]).Hash = 2 }},
 		{2, StateAttention, "is right. Then stop all nodes", func(_ members, n nodes, _ *inspection) { sample(n[1]).Hash = 2 }},
