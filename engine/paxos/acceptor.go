@@ -80,15 +80,16 @@ func (a *acceptor) recordPrefix(s wire.Slot) {
 // its former members to choose those slots again.
 func (a *acceptor) recordInherited() { a.recordPrefix(a.members.current().From - 1) }
 
-// report sends this acceptor's votes in slots >= from to a candidate or to a recovering replica. One reply consists of
-// at most PromiseBurst messages, called parts. If slots remain, the receiver sends another request for them.
+// report sends this acceptor's votes to a candidate or to a recovering replica, which needs none outside the slots from
+// through until. One reply consists of at most PromiseBurst messages, called parts. If slots remain, the receiver sends
+// another request for them.
 //
 // Each part names the range of slots that it covers. The receiver joins only adjacent ranges, so it cannot miss a slot
 // even if it combines parts of different replies.
 //
 // The size of a reply is limited because a promise with many large batches would overflow the queues between two nodes.
 // The queues would drop its tail every time, and no node would ever be elected.
-func (a *acceptor) report(kind wire.Kind, to int, b wire.Ballot, from wire.Slot, incarnations []byte) {
+func (a *acceptor) report(kind wire.Kind, to int, b wire.Ballot, from, until wire.Slot, incarnations []byte) {
 	if a.reported.has(to) {
 		return // send at most one of these large replies to a node per Output; a second would be identical
 	}
@@ -98,10 +99,8 @@ func (a *acceptor) report(kind wire.Kind, to int, b wire.Ballot, from wire.Slot,
 	}
 	a.reported = a.reported.with(to)
 	gate := a.disk.lsn
-	until := a.log.last()
-	if kind == wire.KindHealReply {
-		until = min(until, a.peers[to].votesUntil)
-	}
+	trimmed := min(a.learner.trimmed, until)
+	until = min(until, a.log.last())
 	parts := a.cutPromise(from, until)
 	if last := &parts[len(parts)-1]; len(last.votes) > 0 && a.peers[to].link.Window != 0 {
 		a.peers[to].report = report{b, from, min(last.last, until), gate, a.now}
@@ -109,7 +108,7 @@ func (a *acceptor) report(kind wire.Kind, to int, b wire.Ballot, from wire.Slot,
 	for i := range parts {
 		p := &parts[i]
 		a.send(a.nodes[to], &wire.Message{
-			Kind: kind, Ballot: b, Slot: from, Trimmed: a.learner.trimmed,
+			Kind: kind, Ballot: b, Slot: from, Trimmed: trimmed,
 			Part: uint16(i), Parts: uint16(len(parts)), First: p.first, Last: p.last, Votes: p.votes,
 			Incarnations: incarnations,
 		}, gate)

@@ -346,7 +346,11 @@ func (l *leader) reached() bool {
 // onPresent handles the reply to a heartbeat from a node that may not vote. Such a node must be able to move, because it
 // cannot recover until its peers know its address.
 func (l *leader) onPresent(m *wire.Message, from int) {
-	if g := &l.change; g.on && from == g.move && m.Ballot == l.election.ballot && m.Round >= g.asked {
+	if m.Ballot != l.election.ballot {
+		return
+	}
+	l.followers[from].passive = true
+	if g := &l.change; g.on && from == g.move && m.Round >= g.asked {
 		g.present = true
 	}
 }

@@ -74,7 +74,8 @@
 //	             catchup.go: waiting for the future members; change_joiner.go: the caller's consent to a new voter
 //	recovery     vote_recovery.go: lost votes; startup.go: rolled-back directories; incarnation.go;
 //	             doubts.go: evidence of lost votes; recovery_poll.go: the poll before a request;
-//	             recovery_quorum.go: whose replies count; torn_tail.go: unfinished writes and copies
+//	             recovery_reply.go: helping a peer; recovery_quorum.go: whose replies count;
+//	             torn_tail.go: unfinished writes and copies
 //	audit        checksum.go: log checksums; divergence.go: resolving a mismatch
 //	reads        read.go: linearizable reads; read_index.go: reads on followers
 //	flow         link.go: resending and timeouts on slow or long links; lag.go: followers that lag

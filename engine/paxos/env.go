@@ -33,9 +33,7 @@ type counters struct{ ignored, stale, resent, refused, leased uint64 }
 
 // peer is what a replica knows about another replica.
 type peer struct {
-	// recovering is the incarnation that the peer last asked for, and votesUntil the end of our log at our first reply.
-	recovering uint64
-	votesUntil wire.Slot
+	goal recoveryGoal
 
 	heard    uint64    // tick of the peer's last message
 	prefix   wire.Slot // chosen prefix in the peer's last message

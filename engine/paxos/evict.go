@@ -166,9 +166,9 @@ func (r *Replica) Lacks(m *wire.Message) wire.Slot {
 		return lacks
 	case m.Kind == wire.KindFetch:
 		return r.lacksForFetch(m, m.Until)
-	case m.Kind == wire.KindHealRequest && !r.recovery.near(m) && !r.recovery.skipsTrimmed(m):
-		return r.lacksForFetch(m, r.learner.chosen)
-	case m.Kind == wire.KindHealRequest, m.Kind == wire.KindPrepare && !plant.Is(plant.EvictedIsNoVote):
+	case m.Kind == wire.KindHealRequest:
+		return r.lacksToReply(m)
+	case m.Kind == wire.KindPrepare && !plant.Is(plant.EvictedIsNoVote):
 		return r.lacksToReport(m.Slot)
 	}
 	return 0

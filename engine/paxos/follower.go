@@ -76,7 +76,7 @@ func (r *Replica) onPrepare(m *wire.Message, from int) {
 	}
 	r.election.restart()
 	r.acceptor.recordInherited()
-	r.acceptor.report(wire.KindPromise, from, m.Ballot, m.Slot, r.incarnations.stamp)
+	r.acceptor.report(wire.KindPromise, from, m.Ballot, m.Slot, wire.SlotMax, r.incarnations.stamp)
 	if m.Chosen+1 < r.members.current().From {
 		// The candidate is waiting for a quorum of former members, which may be gone. This makes it catch up.
 		r.members.tell(m.From)

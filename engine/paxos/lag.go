@@ -54,10 +54,17 @@ func (l *leader) recipients(s wire.Slot) nodeSet {
 
 // lags reports whether peer i is better served from the log. That is so once its link needs more than a second for slots
 // that are already chosen, and then until the link has capacity to spare. It is also so if the peer might have no space
-// for a vote so far ahead.
+// for a vote so far ahead, or may not vote at all: it would drop the value, and fetch it again.
 func (l *leader) lags(i int) bool {
-	k, prefix := &l.peers[i].link, min(l.peers[i].prefix, l.learner.chosen)
-	return k.Window != 0 && (int64(k.Backlog) > l.log.ahead()+int64(min(k.Bandwidth, fetchAheadBytes)) ||
-		l.leftOut.has(i) && k.Backlog > k.Window ||
-		l.learner.chosen-prefix > wire.SlotsAheadMax/2 || l.log.bytesAbove(prefix) > l.c.AheadBytesMax/2+int64(k.Window))
+	k := &l.peers[i].link
+	if k.Window == 0 {
+		return false
+	}
+	backlogged := int64(k.Backlog) > l.log.ahead()+int64(min(k.Bandwidth, fetchAheadBytes))
+	stillFull := l.leftOut.has(i) && k.Backlog > k.Window
+	if backlogged || stillFull || l.followers[i].passive {
+		return true
+	}
+	prefix := min(l.peers[i].prefix, l.learner.chosen)
+	return l.learner.chosen-prefix > wire.SlotsAheadMax/2 || l.log.bytesAbove(prefix) > l.c.AheadBytesMax/2+int64(k.Window)
 }

@@ -56,6 +56,7 @@ type follower struct {
 	nextWitness    uint64    // the first tick at which it may be told again
 	lacksSince     uint64    // tick at which the first slot that the node lacks was chosen; see AppendLags
 	needsHeartbeat bool      // the node may not know the leader, so it needs a heartbeat
+	passive        bool      // the node has answered the last heartbeat with Present, so it would ignore an Accept
 }
 
 // finish completes phase 1. For each slot that the promises report, it learns the value if it is known to be chosen,
@@ -345,6 +346,7 @@ func (l *leader) onHeartbeatAck(m *wire.Message, from int) {
 	p.chosen, p.behind = max(p.chosen, m.Chosen), m.Chain&(behindBit|diskHungFlag) != 0
 	f.seen, f.logFull, f.needsHeartbeat = l.now, m.Slot != 0, false
 	f.diskHung, p.writeTicks = m.Chain&diskHungFlag != 0, uint64(m.Chain>>writeShift)
+	f.passive = false
 	l.leaseGranted(m, from)
 	if m.Round > p.round && m.Round <= l.round {
 		p.round = m.Round

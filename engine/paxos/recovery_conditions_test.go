@@ -445,16 +445,13 @@ func TestWhereAReplyEnds(t *testing.T) {
 	expect(t, "reply", healReplyTo(r, &request), "ordinary")
 	r.log.ensure(3)
 	healReplyTo(r, &request)
-	expect(t, "end of a repeated reply", r.peers[0].votesUntil, 0)
+	expect(t, "end of a repeated reply", rc.goal(&request), 0)
 	rc.adoptVotes(nil)
-	expect(t, "end after a recovery", r.peers[0].votesUntil, 3)
+	expect(t, "end after a recovery", rc.goal(&request), 3)
 
 	r, rc = doubting(t, "nodes=3", 2, doubt.SawDamage)
 	request.Incarnations = wire.AppendIncarnation(nil, bestEffortEntry)
 	expect(t, "best-effort reply without an incarnation", healReplyTo(r, &request), "none")
-	r.learner.chosen = 2*wire.WindowMax + 2
-	expect(t, "near at the limit", rc.near(&wire.Message{Slot: 2}), true)
-	expect(t, "near past the limit", rc.near(&wire.Message{Slot: 1}), false)
 }
 
 // TestHighestNodeIDRecoversInFull checks the node whose ID marks best-effort messages, and so cannot send any.

@@ -16,11 +16,12 @@ import (
 // such a replica "suspect" and its recovery "healing".
 //
 //	recovering node X                    every other node Y
-//	HealRequest(number, first slot)  ->  records that X is now in incarnation number,
-//	                                     and replies once that record is durable
-//	collects the parts from each Y   <-  HealReply(number, highest promise, all votes from the first slot on)
+//	HealRequest(number, first slot)  ->  records that X is now in incarnation number, notes the end of its log
+//	                                     as X's goal, and replies once that record is durable
+//	collects the parts from each Y   <-  HealReply(number, highest promise, the votes from the first slot to the goal)
 //
-// X sends that request only once a poll has shown that enough peers can reply (recovery_poll.go).
+// X sends that request only once a poll has shown that enough peers can reply (recovery_poll.go). The first slot follows
+// X's chosen prefix, and Y replies only once X has learned nearly all chosen slots up to the goal (recovery_reply.go).
 //
 // Once X has complete replies from a majority of the cluster, not counting itself, it adopts the highest promise and
 // the highest vote in each slot. It records them with its new incarnation number, and votes again when those records
@@ -46,10 +47,13 @@ import (
 // Case 2: Suppose that X lost a vote in slot s at ballot b that leader P counts in a phase 2 quorum. Some Y in both
 // that quorum and H also voted.
 //
-//   - If Y voted before it replied to X, then X adopts that vote or one at a higher ballot, which has the same value if
-//     the slot was chosen (P2c). Every later phase 1 quorum that includes X sees the vote.
+//   - If Y voted before it noted X's goal, then s is not beyond that goal. X learns the chosen value of s, or adopts that
+//     vote or one at a higher ballot, which has the same value if the slot was chosen (P2c). Every later phase 1 quorum
+//     that includes X sees the value.
 //   - If Y voted afterwards, its Accepted carries X's new incarnation, and P drops X's earlier vote before it counts
-//     Y's.
+//     Y's. So X needs nothing beyond the goal, and may vote again while it lags.
+//
+// A Y that restarts, or recovers votes of its own, notes the goal again.
 //
 // Case 3: X's earlier messages may still be in flight. By cases 1 and 2, they are dropped wherever it matters.
 // P may safely count them as long as none of the other nodes that it counts has reported a new incarnation of X.
@@ -116,6 +120,7 @@ type recoveryState struct {
 	configs   configSlots // the configurations when the attempt began, or the poll was sent
 	future    nodeSet     // voters of an undecided change, if their replies are needed
 	lastReply uint64      // tick at which the attempt began or a reply last made progress
+	learned   wire.Slot   // the chosen prefix at the last tick
 
 	gate       wire.LSN // LSN of the record that the requests wait for, or 0
 	bestEffort nodeSet  // peers whose reply does not count toward a recovery quorum
@@ -235,6 +240,7 @@ func (rc *recovery) tick() {
 	case rc.outdated():
 		rc.beginAttempt(0)
 	default:
+		rc.noteCatchUp()
 		rc.tryFinish()
 		rc.askAgain()
 	}
@@ -244,6 +250,16 @@ func (rc *recovery) tick() {
 	if rc.state.lsn == 0 {
 		rc.checkAbsent()
 	}
+}
+
+// noteCatchUp counts newly learned slots as progress while a voter may be holding its reply back until we have them. A
+// deadline could otherwise give up on a voter that is up.
+func (rc *recovery) noteCatchUp() {
+	awaited := rc.awaited()
+	if rc.learner.chosen > rc.state.learned && rc.notAhead(awaited) != awaited {
+		rc.state.lastReply = rc.now
+	}
+	rc.state.learned = rc.learner.chosen
 }
 
 // askAgain repeats the requests that have had no reply in time. It sends none while the first ones wait for the disk,
@@ -316,82 +332,6 @@ func (rc *recovery) ask(i int) {
 		m.Incarnations = bestEffortStamp(rc.c.Self, rc.state.attempt)
 	}
 	rc.send(rc.nodes[i], &m, rc.state.gate)
-}
-
-// serve reports whether the recovering sender of m is nearly caught up. If it is not, serve sends it chosen values so
-// that it can catch up first.
-func (rc *recovery) serve(m *wire.Message) (near bool) {
-	if rc.near(m) {
-		return true
-	}
-	if m.Slot <= rc.learner.trimmed && rc.leaderServes(m.From) {
-		return false
-	}
-	rc.learner.onFetch(&wire.Message{Kind: wire.KindFetch, From: m.From, Slot: m.Slot, Chosen: m.Chosen,
-		Until: rc.learner.chosen}, rc.index(m.From))
-	return false
-}
-
-// leaderServes reports whether a snapshot for the recovering node n can be left to the leader. Its request goes to all
-// peers, which would each send one. If n does not hear that leader, it sends a Fetch (learnWithoutLeader).
-func (rc *recovery) leaderServes(n wire.NodeID) bool {
-	leader, _ := rc.learner.fromLeader()
-	if leader == 0 || leader == n || rc.aux.nodes != 0 {
-		return false
-	}
-	return rc.c.Mode == ModeMulti
-}
-
-// near reports whether the recovering sender of m is nearly caught up, so that the slots it lacks fit into a recovery
-// reply.
-func (rc *recovery) near(m *wire.Message) bool {
-	// The sender must hold the replies of all peers in memory. Under load, it lags by as much as a leader has in flight.
-	if m.Slot < rc.learner.chosen && rc.log.bytesAbove(m.Slot) > rc.c.AheadBytesMax+2*fetchBytes {
-		return false
-	}
-	return m.Slot > rc.learner.trimmed && m.Slot+2*wire.WindowMax >= rc.learner.chosen
-}
-
-// onHealRequest replies to a recovering peer. The reply waits until the peer's new incarnation is durable here. From
-// then on, even after a crash, our messages tell every node that the peer's earlier promises and votes no longer count.
-func (rc *recovery) onHealRequest(m *wire.Message, from int) {
-	if incarnationOf(m, m.From) == 0 {
-		rc.count.ignored++
-		return
-	}
-	rc.election.notePassive(m.From)
-	rc.sendInitialMembers(from)
-	rc.reply(m, from, true)
-}
-
-// reply answers the recovery request m. Unless intact is set, it does so only if the sender accepts a best-effort reply.
-func (rc *recovery) reply(m *wire.Message, from int, intact bool) {
-	near, stamp := rc.serve(m), rc.incarnations.stamp
-	if !near && !rc.skipsTrimmed(m) {
-		return
-	}
-	if !intact || !near {
-		if !isBestEffort(m) || rc.incarnations.numbers[from] == 0 || m.From == noNode {
-			return
-		}
-		stamp = bestEffortStamp(m.From, rc.incarnations.numbers[from])
-	}
-	if !rc.incarnations.recorded {
-		rc.acceptor.renew()
-	}
-	// Our later votes carry the new incarnation (case 2), so the replies end where the log did at the first one. Under load,
-	// a reply that takes several requests would otherwise never reach the end.
-	if p := &rc.peers[from]; p.recovering != rc.incarnations.numbers[from] {
-		p.recovering, p.votesUntil = rc.incarnations.numbers[from], rc.log.last()
-	}
-	rc.acceptor.report(wire.KindHealReply, from, rc.acceptor.highestPromise(), m.Slot, stamp)
-}
-
-// onRequestWhileRecovering handles a recovery request while this replica's own state cannot be trusted either. At
-// best, the sender gets a best-effort reply.
-func (rc *recovery) onRequestWhileRecovering(m *wire.Message, from int) {
-	rc.reply(m, from, false)
-	rc.noteRecovering(from)
 }
 
 // onHealReply handles one message of a peer's reply to our recovery request. Once a quorum has replied in full, this
@@ -526,7 +466,7 @@ func (rc *recovery) adoptVotes(found []foundVote) {
 	}
 	// The votes that we have recovered predate the peers' new incarnations, so our replies must not end before them.
 	for i := range rc.peers {
-		rc.peers[i].votesUntil = rc.log.last()
+		rc.peers[i].goal = recoveryGoal{}
 	}
 	rc.learner.advance()
 }

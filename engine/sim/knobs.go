@@ -94,7 +94,8 @@ type Knobs struct {
 	RoundTrip time.Duration
 
 	// If Writers is set, the schedule has no fault phase and no clients. That many callers fill the links with values of
-	// Value bytes instead (see links.go). Absent is "leader" or "follower" if that node is down for a while.
+	// Value bytes instead (see links.go). Absent is "leader" or "follower" if that node is down for a while, and "emptied"
+	// for a follower that also loses its data.
 	Writers int
 	Absent  string
 
@@ -411,7 +412,7 @@ var Vital = append(faultNames(),
 	"unfinished writes taken for damage", "levels raised", "versions raised", "states migrated",
 	"distant witnesses", "leaders retired", "stops at the same time", "stale addresses of joiners",
 	"hashes sent", "copies detected", "salted sessions", "inline iterations",
-	"links filled", "pieces of frames", "frames refused by a full link",
+	"links filled", "recoveries over full links", "pieces of frames", "frames refused by a full link",
 	"leader jobs", "clusters refounded", "clusters restored", "snapshots installed from before a recovery",
 	"jumps chosen",
 )

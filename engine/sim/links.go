@@ -58,7 +58,7 @@ func fillKnobs(r *rand.Rand, k *Knobs, roundTrip time.Duration) Knobs {
 		Bandwidth: k.Bandwidth, Queue: max(k.Queue, 4<<20), RoundTrip: roundTrip, Delay: roundTrip / 2,
 		Turn: 50 * time.Microsecond, Sync: pick(r, 200*time.Microsecond, 5*time.Millisecond), Apply: time.Microsecond,
 		Keys: 4, Value: min(int(logUniform(r, 16, 4<<20)), wire.CommandBytesMax-64), Think: time.Millisecond,
-		Writers: pick(r, 1, 4, 16, 64), Absent: pick(r, "", "", "follower", "leader"),
+		Writers: pick(r, 1, 4, 16, 64), Absent: pick(r, "", "emptied", "follower", "leader"),
 	}
 	if f.Mode != paxos.ModeMulti {
 		f.Absent = ""
@@ -88,29 +88,46 @@ type carried struct {
 type traffic struct {
 	seen         map[carried]bool
 	first, again int
+
+	// The node that has come back empty, and the last slot before that. The Accepts that were queued for it are of no use.
+	emptied   wire.NodeID
+	emptiedAt wire.Slot
 }
 
 // count notes that m has been sent to a node that is up.
 func (t *traffic) count(to wire.NodeID, m *wire.Message) {
 	c := carried{link{m.From, to}, m.Kind, m.Ballot, m.Slot, m.Offset}
+	if to == t.emptied && m.Kind == wire.KindAccept && m.Slot <= t.emptiedAt {
+		return
+	}
+	size := len(m.Value.Bytes()) + len(m.Votes) + len(m.Data)
 	switch m.Kind {
 	case wire.KindLearn:
 		c.kind = wire.KindAccept
+		t.add(c, size)
 	case wire.KindPromise:
 		c.slot = m.First
+		t.add(c, size)
+	case wire.KindHealReply:
+		for v := range m.IterVotes().All() {
+			t.add(carried{link: c.link, kind: wire.KindAccept, ballot: v.Ballot, slot: v.Slot}, len(v.Value.Bytes()))
+		}
 	case wire.KindAccept, wire.KindSnapChunk:
-	default:
-		return
-	}
-	if size := len(m.Value.Bytes()) + len(m.Votes) + len(m.Data); t.seen[c] {
-		t.again += size
-	} else {
-		t.seen[c], t.first = true, t.first+size
+		t.add(c, size)
 	}
 }
 
+func (t *traffic) add(c carried, size int) {
+	if t.seen[c] {
+		t.again += size
+		return
+	}
+	t.seen[c] = true
+	t.first += size
+}
+
 // fill runs a schedule with Knobs.Writers. The node that Knobs.Absent names is down for the second half of the writes,
-// and then catches up.
+// and then catches up. An emptied one must also recover its votes.
 func (w *world) fill() {
 	k := &w.k
 	w.net.calm, w.allReachable, w.nemesis.over = true, true, true
@@ -141,10 +158,14 @@ func (w *world) fill() {
 	if k.Absent != "" {
 		w.runUntil(w.now+int64(limit), func() bool { return absent != nil })
 		w.write(1, 16, limit)
-		absent.start(false)
+		if k.Absent == "emptied" {
+			w.recoverUnderLoad(absent, limit)
+		} else {
+			absent.start(false)
+		}
 	}
 	for _, p := range w.procs {
-		if !w.runUntil(w.now+int64(limit), func() bool { return p.behind() == nil }) {
+		if !w.runUntil(w.now+int64(limit), func() bool { return p.behind() == nil && p.reps[0].d.Status().Suspect == "" }) {
 			w.fail("L11", p.id, 0, "has not caught up within %v: %s", limit, w.roles())
 		}
 	}
@@ -155,11 +176,28 @@ func (w *world) fill() {
 	if absent != nil { // the crash may lose the first pieces of a batch whose last ones are counted
 		spare += k.Writers * k.Value
 	}
+	if k.Absent == "emptied" { // a recovery reply may repeat a few chosen slots
+		spare += 16 << 10
+	}
 	// In the other modes, several nodes propose or serve the same slot.
 	if t := w.net.traffic; k.Mode == paxos.ModeMulti && t.again > t.first/10+spare {
 		w.fail("L12", 0, 0, "the links carried %d bytes of values once and %d again, without any loss", t.first, t.again)
 	}
 	w.counts["links filled"]++
+}
+
+// recoverUnderLoad starts a stopped node without its data, and writes more values once the node knows the leader.
+func (w *world) recoverUnderLoad(p *proc, limit time.Duration) {
+	p.empty(true)
+	p.markDataLoss()
+	p.rejoin = true
+	w.net.traffic.emptied = p.id
+	w.net.traffic.emptiedAt = w.oracles[0].prefix
+	p.start(false)
+	w.runUntil(w.now+int64(limit), func() bool { return p.reps[0].d.Status().Leader != 0 })
+	w.runUntil(w.now+int64(w.k.RoundTrip), nil)
+	w.write(w.k.writes()/2, w.k.Value, limit)
+	w.counts["recoveries over full links"]++
 }
 
 // write lets Knobs.Writers callers put n values at the first node that proposes, and waits until they are applied.
