@@ -167,7 +167,8 @@ type Config struct {
 
 	// HoldUpgrade keeps the cluster from raising the state machine's version and the engine's level, so that it can still
 	// be rolled back after every node has been upgraded. One node that sets it holds back the whole cluster. It undoes no
-	// rise, and a new cluster starts with the highest version and level regardless.
+	// rise, and a new cluster starts with the highest version and level regardless. Open refuses it for data from
+	// below the last release's level; see docs/operate/older-releases.md.
 	HoldUpgrade bool
 
 	// GroupsFixed prevents Groups from changing. Set it if your program shards keys by the number of groups,

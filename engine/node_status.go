@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/identity"
 )
 
-// NodeStatus is the node-wide part of a Status. Nodes running older builds omit it.
+// NodeStatus is the node-wide part of a Status.
 type NodeStatus struct {
 	Version     string `json:"version,omitempty"` // the value of Config.Version
 	Groups      int    `json:"groups,omitempty"`
@@ -49,14 +49,14 @@ type NodeStatus struct {
 	CertificateFrom  int64 `json:"certificate_from,omitempty"`
 	CertificateUntil int64 `json:"certificate_until,omitempty"`
 
-	// Certificate is nil without TLS, and for nodes that run older builds.
+	// Certificate is nil without TLS.
 	Certificate *CertificateStatus `json:"certificate,omitempty"`
 
 	// StartsAlone reports whether the node bootstraps a single-node cluster whenever its directory is empty.
 	StartsAlone bool `json:"starts_alone,omitempty"`
 
 	// Level is the cluster's level, as this node has stored it, and LevelSupported is the highest that its build supports.
-	// LevelSupported is 0 for builds up to v0.4.0, which report neither. The other two fields come from Config.
+	// The other two fields come from Config.
 	Level                        int  `json:"level,omitempty"`
 	LevelSupported               int  `json:"level_supported,omitempty"`
 	StateMachineVersionSupported int  `json:"state_machine_version_supported,omitempty"`

@@ -152,6 +152,3 @@ func (b Block) Time() (unixNano int64, ok bool) {
 	}
 	return 0, false
 }
-
-// ResetsTime reports whether the block is a DirectiveTimeReset.
-func (b Block) ResetsTime() bool { return b.Directive().Kind == DirectiveTimeReset }

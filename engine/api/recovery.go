@@ -97,7 +97,7 @@ type Backup struct {
 
 	GroupsFixed bool `json:"groups_fixed,omitempty"` // see Config.GroupsFixed
 
-	// Older builds omit the following fields.
+	// Old backups lack the following fields.
 	Quorums      string `json:"quorums,omitempty"`       // Config.Quorums, in the syntax of paxos.ParseQuorums
 	Auxiliary    string `json:"auxiliary,omitempty"`     // Config.Auxiliary, in the syntax of paxos.ParseAuxiliary
 	StateMachine string `json:"state_machine,omitempty"` // Config.StateMachineName

@@ -146,7 +146,6 @@ type Digester interface {
 // called for the commands that the group executed before it had a Clocked state machine.
 //
 // SetTime is not called after Restore, so a state machine that uses the time in Query must save it with its state.
-// Older builds of the engine cannot read such a group's snapshots: upgrade every node before you add SetTime.
 type Clocked interface {
 	SetTime(now time.Time)
 }

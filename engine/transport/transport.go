@@ -178,14 +178,6 @@ type Stats struct {
 	Rejected [rejects]uint64 // rejected connections, indexed by Reject
 }
 
-// DroppedTotal returns the number of frames dropped for any reason.
-func (s *Stats) DroppedTotal() (n uint64) {
-	for _, v := range s.Dropped {
-		n += v
-	}
-	return n
-}
-
 // RejectedTotal returns the number of connections rejected for any reason.
 func (s *Stats) RejectedTotal() (n uint64) {
 	for _, v := range s.Rejected {

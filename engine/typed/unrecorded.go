@@ -48,7 +48,8 @@ func (m *machine[S]) finishUnrecorded(name, arg, reply []byte) []byte {
 	return m.runCommand(name, arg, codec.SkipUnknown)
 }
 
-// collectsEvidence reports whether the node could still go back to the build that wrote its log.
+// collectsEvidence reports whether the node could still go back to the build that wrote its log. The stored level
+// tells, because a typed node takes the usual rise, and not the lowest level from its first peer.
 func (m *machine[S]) collectsEvidence() bool {
 	return !m.mismatches.checked && m.build.Stored != nil && m.build.Stored().Level < feature.Schemas
 }

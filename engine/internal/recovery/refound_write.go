@@ -85,7 +85,7 @@ func (p *refounding) writeDir(c *Settings) error {
 	if err := p.copyConfirmed(c); err != nil {
 		return err
 	}
-	// Record the new UUID as the origin too. That tells nodes of f9f75f0a to ignore the older UUIDs in the log.
+	// The new UUID serves as the origin too.
 	return errors.Join(c.writeOrigin(uuid, p.StateMachineName),
 		identity.Create(c.DirFS(), filepath.Join(c.Dir, IdentityFile), uuid, p.sys.Random()|1))
 }

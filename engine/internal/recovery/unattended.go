@@ -78,8 +78,7 @@ func (l *Loader) haveRecoveryQuorum(peers []peerWelcome) bool {
 	return informed
 }
 
-// intact reports whether the peer leads or follows a leader, and could answer a recovery request. Builds up to 801ef620 do
-// not set Recovering, but they neither lead nor forward while group 1 recovers.
+// intact reports whether the peer leads or follows a leader, and could answer a recovery request.
 func (w peerWelcome) intact() bool {
 	active := w.Leader == w.Node || w.Forwards
 	return active && !w.Recovering && w.Short == ""

@@ -37,7 +37,7 @@ func TestLogIsKeptWithoutIntactQuorum(t *testing.T) {
 		"no answer at all":         func(_ *Loader, g greeters) { clear(g) },
 		"one is down":              func(_ *Loader, g greeters) { delete(g, "4") },
 		"one recovers":             func(_ *Loader, g greeters) { g["2"].Recovering = true },
-		"an older build recovers":  func(_ *Loader, g greeters) { g["4"].Forwards = false },
+		"one is behind":            func(_ *Loader, g greeters) { g["4"].Forwards = false },
 		"one has a full disk":      func(_ *Loader, g greeters) { g["4"].Short = "room" },
 		"one follows this node":    func(_ *Loader, g greeters) { g["4"].Leader = 1 },
 		"one has this node's ID":   func(_ *Loader, g greeters) { g["4"].Node = 1 },

@@ -157,7 +157,7 @@ func (c *cluster) fill() {
 func TestLargeStateIsSeldomTransferred(t *testing.T) {
 	c := newCluster(t, 3, onDisk, func(c *engine.Config) { c.StretchLog = true })
 	testcluster.Eventually(t, "the level has risen", func() bool {
-		return c.level(1) >= feature.LongLog && c.level(2) >= feature.LongLog
+		return c.level(1) >= feature.Lowest && c.level(2) >= feature.Lowest
 	})
 	c.fill()
 	// If a node started late and fetched the first slot, the sender keeps its whole log for a while. A wiped node would

@@ -9,7 +9,6 @@ import (
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -19,7 +18,7 @@ import (
 func TestRemedy(t *testing.T) {
 	open := func(errno syscall.Errno) error { return &fs.PathError{Op: "open", Path: "file", Err: errno} }
 	examine := func() api.Situation {
-		return api.Situation{Node: 1, Members: []wire.NodeID{1, 2}, Whole: true, Level: feature.Recovery}
+		return api.Situation{Node: 1, Members: []wire.NodeID{1, 2}, Whole: true}
 	}
 	for _, x := range []struct {
 		err     error

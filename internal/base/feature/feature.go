@@ -1,5 +1,6 @@
 // Package feature is the table of the cluster levels from which features are in force. Code compares a level with the
-// feature that it depends on, never with a number. A released row never changes.
+// feature that it depends on, never with a number. A released row never changes. At or below Lowest, a row stays only
+// while code needs it to replay old entries or to read old files.
 package feature
 
 // Highest is the highest level that this build supports. Builds up to v0.3.0 support level 0.
@@ -11,31 +12,23 @@ const Lowest = 6
 
 // Level 1, released in v0.4.0.
 const (
-	ForwardedChanges = 1 // a leader accepts membership changes that a follower forwards
-	Coordination     = 1 // kv: versions as conditions, expiry, prefix deletion, receipts, compaction and the quota
+	Coordination = 1 // kv: versions as conditions, expiry, prefix deletion, receipts, compaction and the quota
 )
 
 // Level 2, released in v0.5.0.
 const (
-	ResultHash   = 2 // replicas keep a hash of their results
-	HashExchange = 2 // replicas send each other their state hashes
-	VoteRequests = 2 // every member answers a node that asks for votes after a power loss
-	ClockSlack   = 2 // kv: a tick may take a longer step after a slow commit
-	TxnValues    = 2 // kv: a transaction reserves space in the reply for the values that it gets
+	ResultHash = 2 // replicas keep a hash of their results
+	ClockSlack = 2 // kv: a tick may take a longer step after a slow commit
+	TxnValues  = 2 // kv: a transaction reserves space in the reply for the values that it gets
 )
 
 // Level 3, released in v0.6.0.
 const (
-	Recovery       = 3 // a node recovers lost votes after any membership history, and in a cluster of two
-	Fences         = 3 // a block may have a fence; see wire.Block.Fence
-	OwnKinds       = 3 // every message and every directive has a kind of its own
-	UnusedIDs      = 3 // a new node may take any ID that was never used
-	InvitationUUID = 3 // an invitation is bound to the cluster UUID
-	LongLog        = 3 // the log may grow beyond what fits in memory
-	ResultDigest   = 3 // a backup's digest has the hash of the results, if the state machine has no hash
-	LockQueues     = 3 // kv: waiters for a lock form a queue
-	ReceiptSkew    = 3 // kv: a receipt from the future does not block its list
-	ValueFiles     = 3 // kv: a store on disk keeps long values in files of their own
+	OwnKinds     = 3 // every directive has a kind of its own, which this build always writes
+	ResultDigest = 3 // a backup's digest has the hash of the results, if the state machine has no hash
+	LockQueues   = 3 // kv: waiters for a lock form a queue
+	ReceiptSkew  = 3 // kv: a receipt from the future does not block its list
+	ValueFiles   = 3 // kv: a store on disk keeps long values in files of their own
 )
 
 // Level 4, released in v0.7.0.
@@ -53,13 +46,11 @@ const (
 
 // Level 6, released in v0.9.0.
 const (
-	SizedSteps   = 6 // kv: the proposer states the size of a step of cleanup, and may expire one key ahead of the others
-	InviteChecks = 6 // before a leader invites a node, it asks the groups to which it does not belong
+	SizedSteps = 6 // kv: the proposer states the size of a step of cleanup, and may expire one key ahead of the others
 )
 
 // Level 7, unreleased.
 const (
-	Divergence  = 7 // replicas compare typed states of every size, and one that differs stops
 	Renumbering = 7 // the slots of a recovered cluster jump, and the versions of its keys with them
 	QuorumTime  = 7 // the voters tell each other their clocks, and the time is that of a majority
 )

@@ -1,4 +1,4 @@
-// Ledger is a typed service that loads itself, and builds with every release that has package typed.
+// Ledger is a typed service that loads itself, and builds with the last release too.
 //
 //	ledger ID DIR BUILD ADDR1 ADDR2 ADDR3
 //
