@@ -127,6 +127,7 @@ func (s *State) Load(r *wire.Record) error {
 		return nil
 	case wire.KindAccept:
 		s.promise(r)
+		s.learned(prefixProvenBy(r))
 	}
 	switch {
 	case r.Slot <= s.snapshot:
@@ -179,4 +180,16 @@ func (s *State) learned(upTo wire.Slot) {
 		}
 	}
 	s.extendPrefix()
+}
+
+// prefixProvenBy returns a slot up to which the replica had learned the log when it recorded the vote r, or 0.
+//
+// v0.1.0 did not record the chosen prefix in mode fast, so without this bound every slot since its snapshot would be
+// open, and no election can recover more than wire.SlotsAheadMax of them. A replica votes for a peer's value only that
+// far above its prefix, and a vote for its own value has the prefix in r.Chosen.
+func prefixProvenBy(r *wire.Record) wire.Slot {
+	if r.Scope != wire.ScopeAny || r.Slot <= wire.SlotsAheadMax {
+		return 0
+	}
+	return min(r.Slot-wire.SlotsAheadMax, r.Chosen)
 }
