@@ -12,8 +12,7 @@ import (
 // TestPlantedMistakes checks that these tests fail if their bug is planted.
 func TestPlantedMistakes(t *testing.T) {
 	fake.CheckPlanted(t, map[plant.Bug]string{
-		plant.RecordsOfWireVersion: "TestReleasedNextWireVersion",
-		plant.LeasePublishedLate:   "TestLeaseIsPublishedBeforeMessages",
-		plant.LeaseNotRechecked:    "TestLeaseIsCheckedAfterTheRead",
+		plant.LeasePublishedLate: "TestLeaseIsPublishedBeforeMessages",
+		plant.LeaseNotRechecked:  "TestLeaseIsCheckedAfterTheRead",
 	})
 }

@@ -86,7 +86,7 @@
 //	a start without the volume outdates it       RecoveryWithoutPoll                        sim
 //	repairable log given up without a quorum     LogSetAsideEarly                           sim
 //	advice based on the initial members          FoundersAdvised                            engine
-//	log records with the network's version       RecordsOfWireVersion                       engine
+//	log records with the network's version       RecordsOfWireVersion                       released
 //	log fails when file descriptors run out      DescriptorsEndLog                          sim, wal
 //	a backup lacks acknowledged writes           BackupBehind, BackupUnconfirmed            engine
 //	two cluster UUIDs issue the same session ID  SessionsAlike                              engine
