@@ -11,7 +11,6 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/duty"
 	"github.com/paxbench/paxbench/engine/internal/handover"
 	"github.com/paxbench/paxbench/engine/internal/headroom"
-	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/join"
 	"github.com/paxbench/paxbench/engine/internal/measure"
 	"github.com/paxbench/paxbench/engine/internal/monitor"
@@ -87,7 +86,7 @@ func (n *Node) createDuties() {
 	n.headroom = headroom.NewWatch(&n.view, headroom.Config{
 		WarnOnly: c.ShortageWarnOnly, VirtualDisk: c.FS != nil, Snapshotting: n.snapshotting.Load,
 		Dir: c.Dir, LogDir: c.walDir(), SnapshotDir: c.snapDir(), StoreDir: c.settings().StoreDir(1),
-		Level: func() int { return n.admission.LevelsAbove(identity.Levels{}).Level }, Time: n.time.Of(1),
+		Time: n.time.Of(1),
 	})
 	n.waiting = headroom.LogWait{Log: n.log, Dir: c.walDir(), Now: n.nanotime, Simulated: n.driver != nil}
 	speed := handover.Config{

@@ -63,11 +63,8 @@ func (t Trailer) Append(result []byte) []byte {
 	return binary.LittleEndian.AppendUint32(result, t.Created)
 }
 
-// The first bytes of two kinds of results. They equal the statuses of package kv, which imports this one.
-const (
-	statusOK        = 0
-	statusMalformed = 4
-)
+// statusOK is the first byte of a result that has a trailer. It equals the status of package kv, which imports this one.
+const statusOK = 0
 
 // cutTrailer splits a result. It also reports whether more keys are left. ok is false if the result has no trailer.
 func cutTrailer(result []byte) (plain []byte, t Trailer, more, ok bool) {

@@ -17,9 +17,6 @@ const (
 
 	workMin      = 2 * time.Millisecond  // shorter steps would spend most of their CPU time on being replicated
 	firstKeyTime = 10 * time.Microsecond // assumed until a step has measured it
-
-	// plainSteps is the number of steps without a header that follow a refusal. The level may have risen by then.
-	plainSteps = 64
 )
 
 // A Pacer sizes consecutive steps. Other commands wait while a step executes, and the cleanup waits for a round trip
@@ -37,8 +34,6 @@ type Pacer struct {
 	unfinished bool   // the last step has left keys, so the next follows at once
 	created    uint32 // Trailer.Created of the last step
 	arrivals   int    // the records that were created between the last two steps, if both left keys
-
-	plainLeft int
 }
 
 // Begin must precede a step that does not continue the last one, unless that one left no keys.
@@ -47,20 +42,12 @@ func (p *Pacer) Begin() {
 	p.arrivals = 0
 }
 
-// Step passes the plain command cmd to propose, with a header if the store takes one, and returns the plain result.
+// Step passes the plain command cmd to propose, with a header, and returns the plain result.
 func (p *Pacer) Step(cmd, from []byte, propose func(cmd []byte) ([]byte, error)) ([]byte, error) {
-	if p.plainLeft > 0 {
-		p.plainLeft--
-		return propose(cmd)
-	}
 	sent := p.Now()
 	result, err := propose(Header{Keys: p.size(), From: from}.Wrap(cmd))
 	if err != nil {
 		return nil, err
-	}
-	if len(result) > 0 && result[0] == statusMalformed {
-		p.plainLeft = plainSteps
-		return propose(cmd)
 	}
 	result, t, more, ok := cutTrailer(result)
 	if ok {

@@ -10,8 +10,7 @@ import (
 type backlog struct {
 	roundTrip, keyTime time.Duration
 	left               int
-	arriving           int  // keys that writers add before each step
-	old                bool // it refuses headers
+	arriving           int // keys that writers add before each step
 
 	now, work time.Duration // work is the time that the last step took to execute
 	created   uint32
@@ -21,23 +20,14 @@ type backlog struct {
 func (b *backlog) propose(cmd []byte) ([]byte, error) {
 	b.commands++
 	b.now += b.roundTrip
-	h, _, sized := CutHeader(cmd[1:])
-	if sized && b.old {
-		return []byte{statusMalformed, 0}, nil
-	} else if !sized {
-		h.Keys = KeysMax
-	}
+	h, _, _ := CutHeader(cmd[1:])
 	b.left += b.arriving
 	b.created += uint32(b.arriving)
 	keys := min(h.Keys, b.left)
 	b.left -= keys
 	b.work = time.Duration(keys) * b.keyTime
 	b.now += b.work
-	result := []byte{statusOK, 0, byte(min(b.left, 1))}
-	if sized {
-		result = Trailer{keys, b.created}.Append(result)
-	}
-	return result, nil
+	return Trailer{keys, b.created}.Append([]byte{statusOK, 0, byte(min(b.left, 1))}), nil
 }
 
 // drain takes steps until no key is left, and calls each after every one.
@@ -96,22 +86,6 @@ func TestStepsOutrunWriters(t *testing.T) {
 			created: 1<<32 - 5000}
 		b.drain(t, func() {})
 	}
-}
-
-// Below the level, few round trips may go to refusals, and steps must shrink once it has risen.
-func TestStepsBelowTheLevel(t *testing.T) {
-	b := backlog{roundTrip: time.Millisecond, keyTime: 10 * time.Microsecond, left: 100 * KeysMax, old: true}
-	b.drain(t, func() {
-		if b.commands == 11 {
-			b.old = false
-			if b.left != 90*KeysMax {
-				t.Errorf("more than one step was refused: %+v", b)
-			}
-		}
-		if b.commands > plainSteps+2 && b.work > workMin {
-			t.Fatalf("a step is too long: %+v", b)
-		}
-	})
 }
 
 // A burst of slow commits must not be taken for a long round trip, after which the steps would cause the next burst.

@@ -42,7 +42,6 @@ type Config struct {
 	Dir, LogDir, SnapshotDir, StoreDir string
 	VirtualDisk                        bool // the files are not on the machine's disks
 
-	Level        func() int                       // the cluster level that the log may hold
 	Time         func() (unixNano int64, ok bool) // see quorumclock.Clock.Now
 	Snapshotting func() int32                     // the number of snapshots being written
 }
@@ -51,7 +50,6 @@ type Config struct {
 func NewWatch(n *duty.Node, c Config) *Watch {
 	w := &Watch{n: n}
 	w.ceilings.n = n
-	w.ceilings.level = c.Level
 	w.ceilings.time = c.Time
 	w.memory.warnOnly = c.WarnOnly
 	w.memory.gauge.Name = health.ResourceMemory

@@ -9,14 +9,12 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/duty"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // ceilings exchanges capacities with the other voters, and sets the ceilings of the stores that this node leads.
 type ceilings struct {
 	n        *duty.Node
-	level    func() int           // see Config.Level
 	time     func() (int64, bool) // see Config.Time
 	voters   Voters
 	throttle Throttle
@@ -53,7 +51,7 @@ func (c *ceilings) step(own Report) {
 	hasCeiling := slices.ContainsFunc(n.Groups, func(g *duty.Group) bool { return g.Applier.Sizes.Ceiling() != 0 })
 	own.Asks = own.Asks || hasCeiling || own.Capacity != Unlimited
 	needed := own.Asks || c.voters.Asked(now)
-	if !needed || c.level() < feature.Shortage {
+	if !needed {
 		c.throttle.Lift()
 		return
 	}
@@ -78,7 +76,7 @@ func (c *ceilings) step(own Report) {
 	c.propose(room, n.Mode != paxos.ModeMulti && first == n.ID, now)
 }
 
-// bounded reports whether the group's store can have a ceiling. A node without data only assumes its level.
+// bounded reports whether the group's store can have a ceiling. A node without data has no say in it.
 func bounded(g *duty.Group) bool { return g.Applier.Sizes.Bounded() && g.Applier.Applied() > 0 }
 
 // votersWithState returns the voters that are not auxiliary, and how many voters the cluster needs.
@@ -114,7 +112,6 @@ func (c *ceilings) propose(room Range, all bool, now int64) {
 		c.purgers = make([]receiptPurger, len(n.Groups))
 	}
 	wall, timeKnown := c.time()
-	purges := timeKnown && c.level() >= feature.ReceiptExpiry
 	for i, g := range n.Groups {
 		leads := n.Mode == paxos.ModeMulti && n.Leads(g)
 		proposes := all || leads
@@ -122,7 +119,7 @@ func (c *ceilings) propose(room Range, all bool, now int64) {
 			continue
 		}
 		c.groups[i].propose(g, room, now)
-		if purges {
+		if timeKnown {
 			c.purgers[i].step(g, now, wall)
 		}
 	}

@@ -47,7 +47,7 @@ type Growth interface {
 // the old value stays until it is collected. A prefix deletion also purges its keys.
 const Strict = 1 << 62
 
-// OpCeiling is the first byte of the command that sets the ceiling. It needs feature.Shortage.
+// OpCeiling is the first byte of the command that sets the ceiling.
 const OpCeiling = 17
 
 // AppendCeiling appends that command.
@@ -56,7 +56,7 @@ func AppendCeiling(dst []byte, bytes uint64) []byte {
 }
 
 // OpPurgeReceipts is the first byte of the command that purges the lists whose receipts are all old, in one of
-// ReceiptParts parts of the store. It needs feature.ReceiptExpiry.
+// ReceiptParts parts of the store.
 const (
 	OpPurgeReceipts = 18
 	ReceiptParts    = 64

@@ -29,6 +29,10 @@ var ErrQuota = errors.New("kv: the store has reached its size quota, or its node
 	"('paxbench status' says which): delete keys and run 'paxbench kv compact', or raise --kv-quota or that limit " +
 	"on every node")
 
+// errOldCluster is returned for a request that the store does not know, and therefore has not executed.
+var errOldCluster = fmt.Errorf("kv: the cluster runs a release before v0.9.0, or --hold-upgrade keeps it below level 6, "+
+	"so the request was not executed (see docs/operate/older-releases.md): %w", engine.ErrNotUpgraded)
+
 // reserved starts the keys that hold the records of idempotency keys and the queues of locks.
 const reserved = "\xff\xff"
 
@@ -119,7 +123,7 @@ func (c *Client) PutWith(ctx context.Context, key string, value []byte, o PutOpt
 	return r.Version, err
 }
 
-// appendPut encodes a put. If it can, it uses a command that older builds have, too.
+// appendPut encodes a put as the simplest command that has the options.
 func appendPut(key string, value []byte, o PutOptions) []byte {
 	switch o {
 	case PutOptions{}:
@@ -258,7 +262,15 @@ func statusError(s kv.Status) error {
 	case kv.StatusBusy:
 		return ErrOnceBusy
 	case kv.StatusMalformed: // this package sends only valid commands
-		return engine.ErrNotUpgraded
+		return errOldCluster
 	}
 	return fmt.Errorf("kv: the command was refused: %v", s)
+}
+
+// queryError explains the rejection of a query, because this package sends only valid ones.
+func queryError(err error) error {
+	if errors.Is(err, kv.ErrQuery) {
+		return errOldCluster
+	}
+	return err
 }

@@ -177,15 +177,12 @@ func (h *hooked) read(ctx context.Context, req []byte) ([]byte, error) {
 	return p, err
 }
 
-// A write with an idempotency key must not depend on other writes, and its emulation must give up if they always
-// intervene. A scan must not hold a full page for every group.
+// A write with an idempotency key must not depend on other writes.
+// A scan must not hold a full page for every group.
 func TestBounds(t *testing.T) {
 	cluster, _ := start(t, 1)
 	ctx, g := t.Context(), localGroup(cluster.Nodes[1].Group(1))
 	h := &hooked{group: g, before: func() { must(g.do(ctx, kv.AppendIncr(nil, []byte("k"), 1))) }}
-	if _, err := emulateOnce(ctx, h, "id", kv.AppendIncr(nil, []byte("k"), 1), onceAttempts); !errors.Is(err, engine.ErrBusy) {
-		t.Errorf("emulated, on a busy key: %v", err)
-	}
 	if _, err := (&Client{groups: []group{h}}).Once("id").Add(ctx, "k", 1); err != nil {
 		t.Errorf("on a busy key: %v", err)
 	}

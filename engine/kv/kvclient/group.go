@@ -43,20 +43,14 @@ func (s stale) read(ctx context.Context, req []byte) ([]byte, error) { return s.
 
 type local struct {
 	g       *engine.Group
-	learned *learned
+	reading *atomic.Pointer[clockReading]
 }
 
-// learned caches answers of a group for the writes with an idempotency key.
-type learned struct {
-	reading atomic.Pointer[clockReading]
-	base    atomic.Pointer[uint64] // kv.Stats.Base
-}
-
-func localGroup(g *engine.Group) local { return local{g, new(learned)} }
+func localGroup(g *engine.Group) local { return local{g, new(atomic.Pointer[clockReading])} }
 
 func (l local) do(ctx context.Context, cmd []byte) ([]byte, error)   { return l.g.Do(ctx, cmd) }
 func (l local) read(ctx context.Context, req []byte) ([]byte, error) { return l.g.Read(ctx, req) }
-func (l local) clock() *atomic.Pointer[clockReading]                 { return &l.learned.reading }
+func (l local) clock() *atomic.Pointer[clockReading]                 { return l.reading }
 func (l local) close() error                                         { return nil }
 
 // Dial connects to a cluster. It ignores c.Group, because each key determines its group. It refuses a cluster that runs

@@ -42,7 +42,7 @@ type Lock struct {
 	owner []byte
 	ttl   time.Duration
 
-	request lockRequest
+	request *lockRequest
 
 	ctx     context.Context
 	end     context.CancelCauseFunc
@@ -53,8 +53,8 @@ type Lock struct {
 // after ttl. Lock waits through elections and the failure of nodes, but returns the error of a cluster that stays
 // unavailable.
 //
-// Once every member is upgraded, callers are served in the order of their arrival. The exception is overload: after
-// three callers in a row have given up just as their turn came, the latest one is served.
+// Callers are served in the order of their arrival. The exception is overload: after three callers in a row
+// have given up just as their turn came, the latest one is served.
 //
 // Before Lock returns an error, it withdraws its request, which takes up to 3 seconds after ctx has ended. If the
 // cluster does not confirm that in time and may have granted the lock, the error matches engine.ErrUnknown. The client
@@ -72,18 +72,6 @@ const (
 	lockAttempts = 3 // one failure may only mean that this process was paused
 	withdrawTime = 3 * time.Second
 )
-
-// A lockRequest is the state of one call of Lock.
-type lockRequest interface {
-	// step tries to take the lock, and may wait for a reason to try again.
-	step(context.Context) (grant, error)
-	// mayHold reports whether the store may have granted the lock, or may still do so.
-	mayHold() bool
-	// withdraw undoes what the steps may have done. It can be repeated.
-	withdraw(context.Context) error
-	// release releases the lock if it is still ours.
-	release(context.Context) error
-}
 
 // A grant is the outcome of a step.
 type grant struct {
@@ -108,7 +96,7 @@ func (c *Client) lock(ctx context.Context, name string, ttl time.Duration, wait 
 	plain := *c
 	plain.id = nil
 	l := &Lock{c: &plain, group: g, name: name, ttl: ttl, owner: fmt.Appendf(nil, "%s/%d/%s", host, os.Getpid(), rand.Text())}
-	l.request = &queuedRequest{Lock: l, wait: wait}
+	l.request = &lockRequest{Lock: l, wait: wait}
 	waiting, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	defer context.AfterFunc(c.open, func() { stop(engine.ErrClosed) })()
@@ -116,8 +104,6 @@ func (c *Client) lock(ctx context.Context, name string, ttl time.Duration, wait 
 		var got grant
 		got, err = l.request.step(waiting)
 		switch {
-		case errors.Is(err, errNoQueues):
-			l.request = &plainRequest{Lock: l, wait: wait}
 		case err != nil:
 			failures++
 		case got.token == 0:
@@ -135,8 +121,6 @@ func (c *Client) lock(ctx context.Context, name string, ttl time.Duration, wait 
 	}
 	if waiting.Err() != nil {
 		err = cmp.Or(ctx.Err(), engine.ErrClosed)
-	} else if errors.Is(err, kv.ErrQuery) {
-		err = fmt.Errorf("%w: %w", engine.ErrNotUpgraded, err)
 	} else if errors.Is(err, engine.ErrUnknown) { // withdraw settles the outcome
 		err = fmt.Errorf("kv: the lock was not obtained: %v", err)
 	}
@@ -173,19 +157,13 @@ func (l *Lock) Guard() kv.Guard {
 	return kv.Guard{Kind: kv.GuardEquals, Key: []byte(l.name), Value: bytes.Clone(l.owner)}
 }
 
-// ifHeld executes op if the lock is still ours, and returns the key's version.
-func (l *Lock) ifHeld(ctx context.Context, op Op) (uint64, error) {
-	r, err := l.c.Txn(ctx, Txn{If: []kv.Guard{l.Guard()}, Then: []Op{op}})
-	if err != nil {
-		return 0, err
-	} else if !r.Succeeded {
-		return 0, errKeyChanged
+// renew restarts the time to live if the lock is still ours.
+func (l *Lock) renew(ctx context.Context) error {
+	r, err := l.c.Txn(ctx, Txn{If: []kv.Guard{l.Guard()}, Then: []Op{OpPut(l.name, l.owner, l.ttl)}})
+	if err == nil && !r.Succeeded {
+		return errKeyChanged
 	}
-	return r.Results[0].Version, nil
-}
-
-func (l *Lock) renew(ctx context.Context) (uint64, error) {
-	return l.ifHeld(ctx, OpPut(l.name, l.owner, l.ttl))
+	return err
 }
 
 // keep renews the lock until it ends. sent is the time at which the last successful write was sent. The store counts
@@ -204,7 +182,7 @@ func (l *Lock) keep(sent int64) {
 			_ = await.Sleep(l.ctx, min(l.ttl/4-age, time.Second)) // in steps, because timers stop during a suspend
 		} else {
 			ctx, cancel := context.WithTimeout(l.ctx, left)
-			_, err := l.renew(ctx)
+			err := l.renew(ctx)
 			switch {
 			case err == nil:
 				sent = now

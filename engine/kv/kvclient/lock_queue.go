@@ -23,10 +23,8 @@ const (
 	barTime = time.Minute
 )
 
-var errNoQueues = errors.New("kv: the store is below level 3")
-
-// A queuedRequest is a lockRequest that waits in the store's queue.
-type queuedRequest struct {
+// A lockRequest is the state of one call of Lock, which waits in the store's queue.
+type lockRequest struct {
 	*Lock
 	wait bool
 
@@ -43,12 +41,12 @@ type turn struct {
 }
 
 // identity returns the fields that all commands and queries have.
-func (r *queuedRequest) identity() locks.Request {
+func (r *lockRequest) identity() locks.Request {
 	return locks.Request{Name: []byte(r.name), Owner: r.owner}
 }
 
 // step sends one command, and then waits until its turn comes or its entry must be renewed.
-func (r *queuedRequest) step(ctx context.Context) (grant, error) {
+func (r *lockRequest) step(ctx context.Context) (grant, error) {
 	entryTTL := min(r.ttl, entryTTLMax)
 	got := grant{sent: clock.Lease()}
 	result, err := r.acquire(ctx, entryTTL)
@@ -81,7 +79,7 @@ func (r *queuedRequest) step(ctx context.Context) (grant, error) {
 }
 
 // acquire sends locks.OpAcquire. Unless it fails, the request holds the lock or is queued.
-func (r *queuedRequest) acquire(ctx context.Context, entryTTL time.Duration) (kv.Result, error) {
+func (r *lockRequest) acquire(ctx context.Context, entryTTL time.Duration) (kv.Result, error) {
 	req := r.identity()
 	req.TTL = locks.Millis(r.ttl)
 	req.Ticket = r.ticket
@@ -93,8 +91,6 @@ func (r *queuedRequest) acquire(ctx context.Context, entryTTL time.Duration) (kv
 	case err != nil:
 		r.unknown = r.unknown || engine.MayBeDone(err)
 		return result, err
-	case result.Status == kv.StatusMalformed:
-		return result, errNoQueues
 	case result.Status == kv.StatusMismatch && !r.wait:
 		return result, ErrLocked
 	case result.Status == kv.StatusMismatch:
@@ -108,7 +104,7 @@ func (r *queuedRequest) acquire(ctx context.Context, entryTTL time.Duration) (kv
 
 // awaitTurn returns when the request is no longer waiting, or ctx ends. It polls while no node lets it wait. The
 // renewals of the entry report a cluster that is unavailable.
-func (r *queuedRequest) awaitTurn(ctx context.Context) turn {
+func (r *lockRequest) awaitTurn(ctx context.Context) turn {
 	query := r.identity().Encode(locks.QueryState)
 	for ctx.Err() == nil {
 		p, err := r.askNode(ctx, query)
@@ -124,7 +120,7 @@ func (r *queuedRequest) awaitTurn(ctx context.Context) turn {
 }
 
 // askNode waits a while for news at a node, and then sends it the query.
-func (r *queuedRequest) askNode(parent context.Context, query []byte) (answer []byte, err error) {
+func (r *lockRequest) askNode(parent context.Context, query []byte) (answer []byte, err error) {
 	ctx, cancel := await.WithIdleTimeout(parent, attemptTime)
 	defer cancel()
 	n, err := r.c.nodes.pick(ctx)
@@ -142,10 +138,11 @@ func (r *queuedRequest) askNode(parent context.Context, query []byte) (answer []
 	return answer, err
 }
 
-func (r *queuedRequest) mayHold() bool { return r.accepted || r.unknown }
+// mayHold reports whether the store may have granted the lock, or may still do so.
+func (r *lockRequest) mayHold() bool { return r.accepted || r.unknown }
 
 // lastCommand encodes a command that ends the request. It also voids a command that may still be in flight.
-func (r *queuedRequest) lastCommand(op byte) []byte {
+func (r *lockRequest) lastCommand(op byte) []byte {
 	req := r.identity()
 	if r.unknown {
 		req.EntryTTL = locks.Millis(barTime)
@@ -153,12 +150,14 @@ func (r *queuedRequest) lastCommand(op byte) []byte {
 	return req.Encode(op)
 }
 
-func (r *queuedRequest) withdraw(ctx context.Context) error {
+// withdraw undoes what the steps may have done. It can be repeated.
+func (r *lockRequest) withdraw(ctx context.Context) error {
 	_, err := do(ctx, r.group, r.lastCommand(locks.OpWithdraw)) // a store that refuses this has refused OpAcquire too
 	return err
 }
 
-func (r *queuedRequest) release(ctx context.Context) error {
+// release releases the lock if it is still ours.
+func (r *lockRequest) release(ctx context.Context) error {
 	_, err := execute(ctx, r.group, r.lastCommand(locks.OpRelease))
 	if errors.Is(err, ErrMismatch) {
 		return errKeyChanged

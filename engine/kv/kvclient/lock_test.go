@@ -13,7 +13,6 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/engine/kv/internal/locks"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 )
@@ -151,7 +150,7 @@ func TestLockQueue(t *testing.T) {
 // Lock returns or afterwards.
 func TestLockGivenUp(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, cluster *testcluster.Cluster[*engine.Node]) {
-		for i, late := range []bool{false, true, false, true} {
+		for _, late := range []bool{false, true} {
 			ctx, cancel := context.WithCancel(t.Context())
 			var deliver func()
 			c := withHook(Local(cluster.Nodes[1]), func(ctx context.Context, g group, cmd []byte) ([]byte, error) {
@@ -164,9 +163,6 @@ func TestLockGivenUp(t *testing.T) {
 				cancel()
 				return nil, fmt.Errorf("%w: %w", engine.ErrUnknown, ctx.Err())
 			})
-			if i >= 2 {
-				c = withoutQueues(c)
-			}
 			if _, err := c.Lock(ctx, "l", time.Hour); !errors.Is(err, context.Canceled) || engine.MayBeDone(err) {
 				t.Errorf("late %v: %v", late, err)
 			}
@@ -199,16 +195,6 @@ func TestUnlockWithEndedContext(t *testing.T) {
 		if err := l.Unlock(l.Context()); err != nil {
 			t.Errorf("with the lock's own context: %v", err)
 		}
-	})
-}
-
-// withoutQueues makes the store refuse the commands of locks, as it does below level 3.
-func withoutQueues(c *Client) *Client {
-	return withHook(c, func(ctx context.Context, g group, cmd []byte) ([]byte, error) {
-		if cmd[0] >= locks.OpAcquire {
-			return []byte{byte(kv.StatusMalformed), 0}, nil
-		}
-		return g.do(ctx, cmd)
 	})
 }
 
@@ -315,35 +301,41 @@ func TestLockPassesFailedWaiters(t *testing.T) {
 	})
 }
 
-// A client that does not use the queue must get the lock although the queue is never empty, and exclude its waiters.
+// A client that watches the key and writes it if it is absent, as HTTP clients do, must get the lock although the queue is
+// never empty, and exclude its waiters.
 func TestLockAdmitsClientsWithoutQueue(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, cluster *testcluster.Cluster[*engine.Node]) {
-		node := distant(t, cluster)
+		c := Local(distant(t, cluster))
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-		var holder atomic.Pointer[Lock]
-		hold := func(c *Client) error {
-			l, err := c.Lock(ctx, "l", entryTTLMax)
-			if err != nil {
-				return err
-			}
-			if last := holder.Swap(l); last != nil && (last.Token >= l.Token || last.Context().Err() == nil) {
-				t.Errorf("token %d follows %d, whose holder has seen %v", l.Token, last.Token, last.Context().Err())
-			}
-			time.Sleep(10 * time.Millisecond)
-			return l.Unlock(t.Context())
-		}
 		var all sync.WaitGroup
+		defer all.Wait()
+		defer cancel()
+		var grants atomic.Int64
 		for range 5 {
 			all.Go(func() {
-				for c := Local(node); hold(c) == nil; {
+				for l, err := c.Lock(ctx, "l", entryTTLMax); err == nil; l, err = c.Lock(ctx, "l", entryTTLMax) {
+					grants.Add(1)
+					time.Sleep(10 * time.Millisecond)
+					must(0, l.Unlock(t.Context()))
 				}
 			})
 		}
 		time.Sleep(time.Second)
-		if err := hold(withoutQueues(Local(node))); err != nil {
-			t.Error(err)
+		for e, err := range c.Watch(ctx, "l") {
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !e.Deleted {
+				continue
+			}
+			if _, err := c.PutWith(ctx, "l", []byte("plain"), PutOptions{IfAbsent: true, TTL: time.Minute}); err == nil {
+				break
+			}
 		}
-		cancel()
-		all.Wait()
+		before := grants.Load()
+		time.Sleep(time.Second)
+		if after := grants.Load(); before == 0 || after != before {
+			t.Errorf("%d waiters got the lock before the plain holder, and %d while it held the lock", before, after-before)
+		}
 	})
 }

@@ -136,7 +136,7 @@ type remoteNode struct {
 func (n *remoteNode) await(ctx context.Context, g wire.GroupID, req []byte) error {
 	_, err := n.AdminOf(ctx, g, "await "+string(req))
 	if errors.Is(err, client.ErrInvalid) {
-		return fmt.Errorf("%w: %w", engine.ErrNotUpgraded, err)
+		return fmt.Errorf("the node has no store to watch, or runs a release before v0.9.0: %w", err)
 	} else if errors.Is(err, client.ErrTooLarge) {
 		return notice.ErrFull
 	}

@@ -17,9 +17,17 @@ import (
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/internal/changes"
 	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
+
+// receipt is the layout of a receipt in the store, in little endian.
+type receipt struct {
+	_    [receipts.TimeAt]byte
+	Time int64
+	_    [receipts.Bytes - receipts.TimeAt - 8]byte
+}
 
 // skewed is a store whose node's clock differs from the clients' clock.
 type skewed struct {
@@ -55,10 +63,6 @@ func TestOnceIgnoresClientClock(t *testing.T) {
 		sum, other := sha256.Sum256([]byte("id")), receipt{Time: time.Now().Add(c.skew - c.age).Unix()}
 		full := must(binary.Append(nil, binary.LittleEndian, slices.Repeat([]receipt{other}, receipts.Max)))
 		must(do(ctx, wrong.groups[0], kv.AppendPut(nil, append([]byte(reserved), sum[16:18]...), full)))
-		testcluster.Eventually(t, "the cluster is upgraded", func() bool {
-			_, err := wrong.PutWith(ctx, "k", nil, PutOptions{TTL: time.Hour})
-			return err == nil
-		})
 		if _, err := wrong.Once("id").Put(ctx, "k", nil); !errors.Is(err, c.want) {
 			t.Errorf("the node's clock differs by %v: got %v, want %v", c.skew, err, c.want)
 		}
@@ -69,6 +73,7 @@ func TestOnceIgnoresClientClock(t *testing.T) {
 type direct struct {
 	local
 	store *kv.KV
+	level uint8
 }
 
 func (d direct) clock() *atomic.Pointer[clockReading] { return new(atomic.Pointer[clockReading]) }
@@ -77,7 +82,7 @@ func (d direct) read(_ context.Context, req []byte) ([]byte, error) { return d.s
 
 func (d direct) do(_ context.Context, cmd []byte) ([]byte, error) {
 	body := wire.AppendCommand(nil, cmd)
-	b := wire.Run(append(wire.AppendBlockHeader(nil, 1, 1, 0, 1, len(body)), body...), 1, 1).WithLevel(3)
+	b := wire.Run(append(wire.AppendBlockHeader(nil, 1, 1, 0, 1, len(body)), body...), 1, 1).WithLevel(d.level)
 	var out engine.Replies
 	out.Reset(b)
 	d.store.Apply(1, b, &out)
@@ -87,38 +92,30 @@ func (d direct) do(_ context.Context, cmd []byte) ([]byte, error) {
 }
 
 // Receipts from next year must block their list for 10 minutes at most, however many there are. One writer whose clock
-// is behind must not shorten the life of any receipt. Both hold in the store and in the emulation.
+// is behind must not shorten the life of any receipt.
 func TestOnceSurvivesWrongClocks(t *testing.T) {
 	sum, put := sha256.Sum256([]byte("id")), kv.AppendPut(nil, []byte("k"), nil)
-	for _, emulated := range []bool{false, true} {
-		for _, future := range []int{0, 1, receipts.Max - 1, receipts.Max} {
-			synctest.Test(t, func(t *testing.T) {
-				ctx, g := t.Context(), direct{store: kv.New()}
-				busy := func() bool {
-					if !emulated {
-						return must(writeOnce(ctx, g, "id", put)).Status == kv.StatusBusy
-					}
-					_, err := emulateOnce(ctx, g, "id", put, 1)
-					return err != nil
+	for _, future := range []int{0, 1, receipts.Max - 1, receipts.Max} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, g := t.Context(), direct{store: kv.New(), level: feature.Highest}
+			busy := func() bool { return must(writeOnce(ctx, g, "id", put)).Status == kv.StatusBusy }
+			list := slices.Repeat([]receipt{{Time: time.Now().Unix()}}, receipts.Max)
+			for i := range future {
+				list[i].Time = time.Now().AddDate(1, 0, 0).Unix()
+			}
+			full := must(binary.Append(nil, binary.LittleEndian, list))
+			must(do(ctx, g, kv.AppendPut(nil, append([]byte(reserved), sum[16:18]...), full)))
+			for _, pause := range []time.Duration{10 * time.Minute, time.Second} {
+				if !busy() {
+					t.Errorf("%d from the future: a young receipt was dropped", future)
 				}
-				list := slices.Repeat([]receipt{{Time: time.Now().Unix()}}, receipts.Max)
-				for i := range future {
-					list[i].Time = time.Now().AddDate(1, 0, 0).Unix()
-				}
-				full := must(binary.Append(nil, binary.LittleEndian, list))
-				must(do(ctx, g, kv.AppendPut(nil, append([]byte(reserved), sum[16:18]...), full)))
-				for _, pause := range []time.Duration{10 * time.Minute, time.Second} {
-					if !busy() {
-						t.Errorf("emulated %v, %d from the future: a young receipt was dropped", emulated, future)
-					}
-					must(do(ctx, g, kv.AppendOnce(nil, "id", time.Now().AddDate(-1, 0, 0), put)))
-					time.Sleep(pause)
-				}
-				if busy() {
-					t.Errorf("emulated %v, %d from the future: the list stays full", emulated, future)
-				}
-			})
-		}
+				must(do(ctx, g, kv.AppendOnce(nil, "id", time.Now().AddDate(-1, 0, 0), put)))
+				time.Sleep(pause)
+			}
+			if busy() {
+				t.Errorf("%d from the future: the list stays full", future)
+			}
+		})
 	}
 }
 
@@ -156,5 +153,26 @@ func TestOnceAfterRestore(t *testing.T) {
 	written := must(c.Once("id").Put(ctx, "k", nil))
 	if read := must(c.Get(ctx, "k")).Version; kept != before || written != read || read <= before+1 {
 		t.Errorf("version %d is restored as %d; a write returns %d, and a read %d", before, kept, written, read)
+	}
+}
+
+// A cluster below the lowest level must get a refusal for each request that its store lacks, and no other command in its
+// place.
+func TestOldClusterIsRefused(t *testing.T) {
+	ctx := t.Context()
+	c := newClient(localNode{})
+	c.groups = []group{direct{store: kv.New()}}
+	must(c.Put(ctx, "k", []byte("v")))
+	_, once := c.Once("id").Put(ctx, "k", nil)
+	_, lock := c.Lock(ctx, "l", time.Hour)
+	_, prefix := c.DeletePrefix(ctx, "k")
+	_, compact := c.Compact(ctx)
+	for name, err := range map[string]error{"Once": once, "Lock": lock, "DeletePrefix": prefix, "Compact": compact} {
+		if !errors.Is(err, errOldCluster) || engine.MayBeDone(err) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if e := must(c.Get(ctx, "k")); e.Version != 1 {
+		t.Errorf("a refused write has changed the key: %+v", e)
 	}
 }

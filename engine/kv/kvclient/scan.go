@@ -3,7 +3,6 @@ package kvclient
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -26,7 +25,7 @@ func (c *Client) Scan(ctx context.Context, prefix, from string) iter.Seq2[Entry,
 					yield(Entry{}, err)
 					return
 				}
-			} else if r := least.next(); r.Present && !yield(entryOf(r), nil) {
+			} else if !yield(entryOf(least.next()), nil) {
 				return
 			}
 		}
@@ -55,7 +54,8 @@ func (c *Client) ScanPage(ctx context.Context, prefix, from string, limit int) (
 			if err := least.read(ctx); err != nil {
 				return nil, "", err
 			}
-		} else if r := least.next(); r.Present {
+		} else {
+			r := least.next()
 			entries = append(entries, entryOf(r))
 			size += len(r.Key) + len(r.Value)
 		}
@@ -99,8 +99,7 @@ func (open *cursors) least() *cursor {
 type cursor struct {
 	g           group
 	prefix      []byte
-	rows, bytes int  // the limits of a page
-	deleted     bool // include the deleted keys
+	rows, bytes int // the limits of a page
 	page        kv.RangePage
 	hasRead     bool // page has come from the store
 
@@ -125,7 +124,7 @@ func (c *cursor) read(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if page.More && len(page.Rows) == 0 && !c.deleted {
+	if page.More && len(page.Rows) == 0 {
 		c.large = page.Next
 		return nil
 	}
@@ -153,20 +152,9 @@ func (c *cursor) readLarge(ctx context.Context) error {
 // query reads the rows from c.page.Next on. It waits while the store sorts its keys.
 func (c *cursor) query(ctx context.Context, rows, budget int) (kv.RangePage, error) {
 	for {
-		req := kv.AppendQueryLive(nil, c.prefix, c.page.Next, rows, budget)
-		if c.deleted {
-			req = kv.AppendQueryRange(nil, c.prefix, c.page.Next, rows)
-		}
-		p, err := c.g.read(ctx, req)
-		switch {
-		case errors.Is(err, kv.ErrQuery) && !c.deleted: // the node runs f9f75f0a
-			c.deleted = true
-			continue
-		case errors.Is(err, kv.ErrQuery):
-			return kv.RangePage{}, fmt.Errorf("kv: the node cannot scan in key order: "+
-				"it runs an older build, or another state machine: %w", err)
-		case err != nil:
-			return kv.RangePage{}, err
+		p, err := c.g.read(ctx, kv.AppendQueryLive(nil, c.prefix, c.page.Next, rows, budget))
+		if err != nil {
+			return kv.RangePage{}, queryError(err)
 		}
 		if page, err := decodePage(p); err != nil || !page.Sorting {
 			return page, err

@@ -3,7 +3,6 @@ package kvclient
 import (
 	"cmp"
 	"context"
-	"errors"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
@@ -15,16 +14,13 @@ import (
 
 // Compact purges the deleted keys and frees their space. It works in short steps, and returns the number of keys that
 // it has purged, also after an error. Keys that are created afterwards start above every purged version, so a version no
-// longer counts a key's writes. It returns engine.ErrNotUpgraded until every member runs a current build.
+// longer counts a key's writes.
 func (c *Client) Compact(ctx context.Context) (purged uint64, err error) {
 	pacer := newPacer()
 	for _, g := range c.groups {
 		p, err := g.read(ctx, kv.AppendQueryStats(nil))
-		if errors.Is(err, kv.ErrQuery) {
-			return purged, engine.ErrNotUpgraded
-		}
 		s, malformed := kv.DecodeStats(p)
-		if err = cmp.Or(err, malformed); err != nil {
+		if err = cmp.Or(queryError(err), malformed); err != nil {
 			return purged, err
 		}
 		n, err := compact(ctx, g, pacer, s.Deleted)
@@ -69,20 +65,15 @@ type keepQuota = hidden.Field[bool]
 
 // Maintain applies p to the groups that node leads, until ctx ends. Run it on every node, with the same policy.
 // Everything that it does goes through the log, so replicas agree even if their policies differ: the leader's applies.
-// It waits until every member runs a current build.
 func Maintain(ctx context.Context, node *engine.Node, p Policy) {
 	groups := Local(node).groups
 	p.Quota = (p.Quota + uint64(len(groups)) - 1) / uint64(len(groups))
 	pacer := newPacer()
 	for {
-		pause := 100 * time.Millisecond
 		for _, g := range groups {
-			if err := maintain(ctx, leading{g.(local)}, pacer, p); errors.Is(err, engine.ErrNotUpgraded) {
-				pause = 5 * time.Second // each attempt takes a slot
-				break
-			}
+			_ = maintain(ctx, leading{g.(local)}, pacer, p) // the next round tries again
 		}
-		if await.Sleep(ctx, max(pause, time.Duration(len(groups))*time.Millisecond)) != nil {
+		if await.Sleep(ctx, max(100*time.Millisecond, time.Duration(len(groups))*time.Millisecond)) != nil {
 			return
 		}
 	}

@@ -115,7 +115,7 @@ func (c *Client) Txn(ctx context.Context, t Txn) (result TxnResult, err error) {
 
 func (op Op) isGet() bool { return kv.Op(op.cmd[0]) == kv.OpGet }
 
-// restoreValues fills in the values that a receipt or a store below level 2 has omitted, up to the limit of one answer.
+// restoreValues fills in the values that a receipt has omitted, up to the limit of one answer.
 // A key's version identifies its value.
 func restoreValues(ctx context.Context, g group, results []OpResult) {
 	left := wire.SessionReplyBytesMax

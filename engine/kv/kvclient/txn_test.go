@@ -26,7 +26,7 @@ func TestVersionIsNeverIgnored(t *testing.T) {
 	}
 }
 
-// crowded omits the values from a transaction's results, as a store below level 2 does when other callers have filled the reply.
+// crowded omits the values from a transaction's results, as a receipt does with long ones.
 type crowded struct{ group }
 
 func (c crowded) do(ctx context.Context, cmd []byte) ([]byte, error) {
@@ -41,7 +41,7 @@ func (c crowded) do(ctx context.Context, cmd []byte) ([]byte, error) {
 	return p, nil
 }
 
-// A transaction must return the values that it gets although the reply was full.
+// A transaction must return the values that it gets although the store has omitted them.
 func TestTxnRestoresOmittedValues(t *testing.T) {
 	_, dial := start(t, 1)
 	c, ctx := dial(), t.Context()

@@ -4,7 +4,9 @@ import (
 	"bufio"
 	"encoding/json"
 	"fmt"
+	"io"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -131,5 +133,39 @@ func TestWatch(t *testing.T) {
 		last("position")
 		a.EndWatches()
 		last("unavailable")
+	})
+}
+
+// An idempotency key must not make a write read its key, or repeat it when other callers write the same key.
+func TestIdempotentWriteIsOneCommand(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *api) {
+		group := a.cluster.Nodes[1].Group(kv.GroupOf([]byte("a"), 2))
+		a.expect("PUT /v1/kv/a\nIdempotency-Key: first", "v", "200") // reads the cluster's time, which is then cached
+		const callers = 8
+		for _, request := range []struct{ line, body string }{
+			{"PUT /v1/kv/a", "v"},
+			{"POST /v1/txn", `{"then":[{"op":"put","key":"a","value":"v"}]}`},
+			{"DELETE /v1/kv/a", ""},
+		} {
+			before := group.Metrics()
+			var all sync.WaitGroup
+			for i := range callers {
+				all.Go(func() {
+					head := fmt.Sprintf("%s\nIdempotency-Key: %.3s-%d\nContent-Length: %d", request.line, request.line, i,
+						len(request.body))
+					response, _ := a.open(head, text(request.body))
+					defer response.Body.Close()
+					p, _ := io.ReadAll(response.Body)
+					if !strings.Contains(string(p), `"version"`) { // a deletion that finds no value has one too
+						t.Errorf("%s: %s %s", request.line, response.Status, p)
+					}
+				})
+			}
+			all.Wait()
+			after := group.Metrics()
+			if commands, reads := after.Commands-before.Commands, after.Queries-before.Queries; commands != callers || reads != 0 {
+				t.Errorf("%d times %s take %d commands and %d reads", callers, request.line, commands, reads)
+			}
+		}
 	})
 }

@@ -40,8 +40,7 @@ type Request struct {
 	Budget uint64 // the bytes of keys and values in the answer; 0 for the store's limit, and at least one key
 	Prefix []byte
 
-	// Overdraw lets the first change and the first key exceed Budget. Builds up to v0.8.0 misread it, so it is only for
-	// a node in the same process.
+	// Overdraw lets the first change and the first key exceed Budget.
 	Overdraw bool
 
 	// Listing asks for a page of keys, from Prefix followed by Cursor on. It has the keys that were written or deleted

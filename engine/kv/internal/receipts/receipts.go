@@ -1,5 +1,5 @@
-// Package receipts decides when the receipt of an idempotency key may be dropped. The store and package kvclient both
-// maintain the lists of receipts, whose layout package kv describes.
+// Package receipts decides when the receipt of an idempotency key may be dropped. Package kv describes the
+// layout of the lists of receipts.
 //
 // A receipt has the time of its writer's clock, which may be far ahead. A list is in the order of execution, so such a
 // receipt is at least as old as the next one with a plausible time. No time is ever corrected, because the clock that
