@@ -4,7 +4,6 @@ import (
 	"math"
 
 	"github.com/paxbench/paxbench/engine/kv/internal/locks"
-	"github.com/paxbench/paxbench/internal/base/feature"
 )
 
 // Ticks delete expired keys in the order of their deadlines, so a lock could stay behind any number of other keys. Only the
@@ -27,7 +26,7 @@ func (x *executor) expireKey(dst, key []byte) []byte {
 // expireAwaited proposes to delete the expired keys that hold up a lock's queue, and those that are a watch's whole prefix,
 // which is how HTTP clients wait for a lock. It changes no replicated state.
 func (x *executor) expireAwaited() {
-	if x.propose == nil || x.level < feature.SizedSteps {
+	if x.propose == nil {
 		return
 	}
 	left := awaitedChecksMax

@@ -6,7 +6,6 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/cleanup"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
-	"github.com/paxbench/paxbench/internal/base/feature"
 )
 
 // Keys expire by the store's own clock, head.now. A wall clock could jump ahead, or differ on the next leader. This one
@@ -18,7 +17,7 @@ import (
 //   - Beyond that point, later ticks count only time that has passed since that next tick was answered.
 //   - A tick names the time that it moves the clock from, so a repeated tick, or one of a former leader, has no effect.
 //
-// If commits are slow, steps of tickMax cannot keep up. From level 2 on, a tick therefore sets head.slack, which the next
+// If commits are slow, steps of tickMax cannot keep up. A tick therefore sets head.slack, which the next
 // step may take in addition. Only a tick that moves the clock does so, and all writes at one time have the same stepMax.
 const (
 	tickInterval = 100 * time.Millisecond
@@ -36,8 +35,8 @@ func appendTick(dst []byte, from, step uint64) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(appendKey(dst, opTick, nil), from), step)
 }
 
-// tick advances the clock and deletes some expired keys. The result is a step that holds the time. From level 2 on,
-// stepMax follows.
+// tick advances the clock and deletes some expired keys. The result is a step that holds the time, followed by
+// stepMax.
 func (x *executor) tick(dst []byte, c *Command) []byte {
 	if c.version != x.now || c.number > x.stepMax() {
 		return appendResult(dst, StatusMismatch, x.now)
@@ -49,7 +48,8 @@ func (x *executor) tick(dst []byte, c *Command) []byte {
 	if next != nil {
 		x.expireAwaited()
 	}
-	if dst = appendStep(dst, x.now, next != nil); x.level >= feature.ClockSlack {
+	dst = appendStep(dst, x.now, next != nil)
+	if x.hasSlack() {
 		dst = binary.AppendUvarint(dst, x.stepMax())
 	}
 	return dst
@@ -57,7 +57,7 @@ func (x *executor) tick(dst []byte, c *Command) []byte {
 
 // expire deletes a key whose deadline has passed.
 func (x *executor) expire(key []byte) {
-	if lock, id, ok := parseQueueKey(key); ok && x.level >= feature.LockQueues {
+	if lock, id, ok := parseQueueKey(key); ok && x.hasLockQueues() {
 		x.queueOf(lock).remove(id)
 	} else {
 		x.peekCurrent(key)
@@ -77,15 +77,13 @@ func runClock(h upkeep.Host) error {
 	// The clock shows now, and may count the time since anchor. The first tick only finds out what it shows.
 	var now, step uint64
 	var anchor, latency, before time.Duration // before is the latency of the tick before the last
-	stepMax, level2 := uint64(tickMax), false
+	stepMax := uint64(tickMax)
 	pacer := cleanup.Pacer{Now: h.Now}
 	for first := true; ; first = false {
-		cmd, sent := appendTick(nil, now, step), h.Now()
-		if level2 {
-			// A step covers one commit, and the next must fit in as well. One stall must not delay later keys.
-			wanted := 3 * min(latency, before).Milliseconds()
-			cmd = binary.AppendUvarint(cmd, uint64(min(max(wanted-tickMax, 0), slackMax)))
-		}
+		// A step covers one commit, and the next must fit in as well. One stall must not delay later keys.
+		wanted := 3 * min(latency, before).Milliseconds()
+		cmd := binary.AppendUvarint(appendTick(nil, now, step), uint64(min(max(wanted-tickMax, 0), slackMax)))
+		sent := h.Now()
 		p, err := pacer.Step(cmd, nil, h.Propose)
 		if err != nil {
 			return err
@@ -101,8 +99,9 @@ func runClock(h upkeep.Host) error {
 			anchor = max(anchor+time.Duration(step)*time.Millisecond, answered-time.Duration(stepMax-step)*time.Millisecond)
 		}
 		s, _ := DecodeStep(r)
-		told, n := binary.Uvarint(s.Next)
-		if stepMax, level2 = max(told, tickMax), n > 0; !s.More {
+		told, _ := binary.Uvarint(s.Next)
+		stepMax = max(told, tickMax)
+		if !s.More {
 			if err := h.Sleep(anchor + tickInterval - h.Now()); err != nil {
 				return err
 			}

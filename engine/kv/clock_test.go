@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/paxbench/paxbench/internal/base/feature"
 )
 
 // slowLog is a leader in virtual time. It executes commands in the order of their arrival, after a delay, and a client
@@ -49,7 +51,7 @@ func (h *slowLog) Sleep(d time.Duration) error {
 			_ = h.Go(AppendPutIf(nil, []byte(k), nil, PutOptions{TTL: h.ttl}), func([]byte, error) { h.arrived[k] = at })
 		}
 		for ; len(h.queue) > 0 && h.queue[0].due <= h.now; h.queue = h.queue[1:] {
-			h.queue[0].done(apply(h.t, h.m, h.m.slot+1, batch(h.t, block(1, 1, h.queue[0].cmd)).WithLevel(2))[0], nil)
+			h.queue[0].done(apply(h.t, h.m, h.m.slot+1, batch(h.t, block(1, 1, h.queue[0].cmd)).WithLevel(feature.Lowest))[0], nil)
 		}
 		for k, at := range h.arrived {
 			if h.latest = max(h.latest, h.now-at-h.ttl); !h.m.lookup([]byte(k)).present() {

@@ -9,7 +9,6 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/cleanup"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv/internal/locks"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -32,8 +31,6 @@ const (
 	OpCAS
 	OpIncr
 	OpMulti
-
-	// A store that is not upgraded, like builds up to f9f75f0a, answers the following with StatusMalformed.
 	OpPutIf
 	OpDeleteIf
 	OpDeletePrefix
@@ -43,12 +40,11 @@ const (
 	opTick // the operations of package locks follow, and then those of package upkeep
 )
 
-// operations says what each operation needs, and what it may be part of. The entry of an unknown one is zero.
+// operations says what each operation may be part of.
 var operations = [256]struct {
-	level     uint8 // the lowest level at which the store executes it
-	inMulti   bool  // it may be in the lists of a multi
-	inOnce    bool  // it may have an idempotency key
-	writesKey bool  // it may change Command.Key, and no other key that is not reserved
+	inMulti   bool // it may be in the lists of a multi
+	inOnce    bool // it may have an idempotency key
+	writesKey bool // it may change Command.Key, and no other key that is not reserved
 }{
 	OpGet:          {inMulti: true},
 	OpPut:          {inMulti: true, inOnce: true, writesKey: true},
@@ -56,20 +52,13 @@ var operations = [256]struct {
 	OpCAS:          {inMulti: true, inOnce: true, writesKey: true},
 	OpIncr:         {inMulti: true, inOnce: true, writesKey: true},
 	OpMulti:        {inOnce: true},
-	OpPutIf:        {level: feature.Coordination, inMulti: true, inOnce: true, writesKey: true},
-	OpDeleteIf:     {level: feature.Coordination, inMulti: true, inOnce: true, writesKey: true},
-	OpDeletePrefix: {level: feature.Coordination, inOnce: true},
-	OpOnce:         {level: feature.Coordination},
-	OpCompact:      {level: feature.Coordination},
-	OpQuota:        {level: feature.Coordination},
-	opTick:         {level: feature.Coordination},
+	OpPutIf:        {inMulti: true, inOnce: true, writesKey: true},
+	OpDeleteIf:     {inMulti: true, inOnce: true, writesKey: true},
+	OpDeletePrefix: {inOnce: true},
 
-	locks.OpAcquire:  {level: feature.LockQueues, writesKey: true},
-	locks.OpRelease:  {level: feature.LockQueues, writesKey: true},
-	locks.OpWithdraw: {level: feature.LockQueues, writesKey: true},
-
-	upkeep.OpCeiling:       {level: feature.Shortage},
-	upkeep.OpPurgeReceipts: {level: feature.ReceiptExpiry},
+	locks.OpAcquire:  {writesKey: true},
+	locks.OpRelease:  {writesKey: true},
+	locks.OpWithdraw: {writesKey: true},
 }
 
 // Status is the outcome of a KV command. It is the first byte of the result.
@@ -116,7 +105,7 @@ type Command struct {
 	version    uint64 // the expected version; for a tick, the expected time
 	number     uint64 // the time to live or a tick's step, in milliseconds; or the quota or the ceiling
 	slack      uint64 // for a tick; see head.slack
-	level      uint64 // the lowest level at which the store executes the command
+	hasSlack   bool   // the tick states its slack, which those of level 1 do not
 
 	step cleanup.Header // zero if the command has none
 }
@@ -205,8 +194,7 @@ func (c *Command) decode(p []byte) (ok bool) {
 	c.Op = Op(p[0])
 	if c.Op == OpMulti {
 		c.Multi = p[1:]
-		c.level, ok = checkMulti(c.Multi)
-		return ok
+		return checkMulti(c.Multi)
 	}
 	var rest []byte
 	c.Key, rest, ok = cutBytes(p[1:])
@@ -233,7 +221,7 @@ func (c *Command) decode(p []byte) (ok bool) {
 		c.Delta = int64(le.Uint64(rest))
 		return true
 	}
-	return c.decodeUpgraded(rest)
+	return c.decodeArguments(rest)
 }
 
 // decodeSized decodes what follows the first byte of a step that has a header.
@@ -245,20 +233,19 @@ func (c *Command) decodeSized(p []byte) (ok bool) {
 	if !ok || len(c.Key) > KeyBytesMax {
 		return false
 	}
-	if !c.decodeUpgraded(p) {
+	if !c.decodeArguments(p) {
 		return false
 	}
-	c.level = feature.SizedSteps
 	if c.Op == OpOnce {
 		return Op(c.Value[0]) == OpDeletePrefix
 	}
 	return c.Op == OpDeletePrefix || c.Op == OpCompact || c.Op == opTick
 }
 
-// decodeUpgraded decodes the arguments of an operation that needs a level.
-func (c *Command) decodeUpgraded(args []byte) bool {
+// decodeArguments decodes the arguments of the operations from OpPutIf on.
+func (c *Command) decodeArguments(args []byte) bool {
 	d := decode(args)
-	switch c.level = uint64(operations[c.Op].level); c.Op {
+	switch c.Op {
 	case OpPutIf:
 		c.conditions, c.version, c.number = d.Byte(), d.Uvarint(), d.Uvarint()
 		c.Value = d.Rest
@@ -291,13 +278,15 @@ func (c *Command) decodeUpgraded(args []byte) bool {
 		}
 	case opTick:
 		if len(c.Key) > 0 { // see appendExpire
-			c.level = feature.SizedSteps
 			return len(args) == 0
 		}
-		if c.version, c.number = d.Uvarint(), d.Uvarint(); len(d.Rest) > 0 {
-			c.level, c.slack = 2, d.Uvarint()
+		c.version = d.Uvarint()
+		c.number = d.Uvarint()
+		c.hasSlack = len(d.Rest) > 0
+		if c.hasSlack {
+			c.slack = d.Uvarint()
 		}
-		if c.slack > slackMax || c.level < feature.ClockSlack && c.number > tickMax {
+		if c.slack > slackMax || !c.hasSlack && c.number > tickMax {
 			return false
 		}
 	default:

@@ -80,7 +80,7 @@ func (d *disk) write(old record, it *item) {
 	if was.deadline != it.deadline && it.deadline != 0 {
 		d.index(tableDeadlines, it.deadline, it.key, it.key, true)
 	}
-	d.encoded = appendStored(d.encoded[:0], row, it, d.level)
+	d.encoded = appendStored(d.encoded[:0], row, it, d.hasValueFiles())
 	d.totals.add(it.key, d.encoded, 1)
 	d.put(tableOf(it.present), it.key, d.encoded)
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv/internal/tables"
-	"github.com/paxbench/paxbench/internal/base/feature"
 )
 
 // Open implements engine.DiskStateMachine.
@@ -53,7 +52,7 @@ func (d *disk) loadHead() (mark string) {
 		return ""
 	}
 	p, err := d.head.unmarshal(p)
-	sums := d.totals.fields(d.level)
+	sums := d.totals.fields(&d.head)
 	if err != nil || len(p) < 8*len(sums) {
 		d.fail(errInconsistent("its header is malformed"))
 		return ""
@@ -135,12 +134,12 @@ func (d *disk) flush(mark *string) {
 	if mark != nil {
 		d.mark = *mark
 		p := d.head.marshal(nil)
-		for _, sum := range d.totals.fields(d.level) {
+		for _, sum := range d.totals.fields(&d.head) {
 			p = le.AppendUint64(p, *sum)
 		}
 		d.put(tableHead, nil, append(p, d.mark...))
 	}
-	if d.level >= feature.ValueFiles {
+	if d.hasValueFiles() {
 		d.db.AllowLarge()
 	}
 	d.noteUsage()
@@ -222,7 +221,7 @@ func (d *disk) Snapshot() (engine.Snapshot, error) {
 		var got totals
 		in := diskReader{from: view, buffers: []*buffer{&unwritten}, failed: state.fail}
 		records := in.byPlace(view)
-		if h.level == 0 {
+		if !h.numbersRows() {
 			records = in.byRow(0)
 		}
 		n, err := writeSnapshot(w, h, func(yield func(uint64, record) bool) {
@@ -236,7 +235,7 @@ func (d *disk) Snapshot() (engine.Snapshot, error) {
 }
 
 // Restore implements engine.StateMachine. It ingests the live records for as long as their keys ascend, which they do
-// in a snapshot of a store on disk from level 1 on, up to its large values.
+// in a snapshot of a store on disk, up to its large values.
 func (d *disk) Restore(src io.Reader) error {
 	if d.fail(d.settle()) || d.fail(d.db.Clear()) {
 		return d.err

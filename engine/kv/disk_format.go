@@ -8,7 +8,6 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv/internal/tables"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -35,10 +34,10 @@ func tableOf(present bool) byte {
 
 func (r record) row() uint64 { return r.epoch() }
 
-// appendStored appends a record. From feature.ValueFiles on, one with a long value is written as a tables.Large, whose body
+// appendStored appends a record. With valueFiles, one with a long value is written as a tables.Large, whose body
 // is the value. Records that were written before keep their form.
-func appendStored(dst []byte, row uint64, it *item, level uint64) []byte {
-	if level < feature.ValueFiles || len(it.value) < tables.BodyBytesMin {
+func appendStored(dst []byte, row uint64, it *item, valueFiles bool) []byte {
+	if !valueFiles || len(it.value) < tables.BodyBytesMin {
 		return append(appendFields(dst, row, it), it.value...)
 	}
 	var fields [1 + 4*binary.MaxVarintLen64]byte
@@ -111,9 +110,9 @@ type totals struct {
 	bodies uint64 // the bytes of the values that are stored outside the tables
 }
 
-// fields returns the sums that a store of the given level keeps in tableHead, where each is a u64.
-func (t *totals) fields(level uint64) []*uint64 {
-	if level < feature.ValueFiles {
+// fields returns the sums that a store with the head h keeps in tableHead, where each is a u64.
+func (t *totals) fields(h *head) []*uint64 {
+	if !h.hasValueFiles() {
 		return []*uint64{&t.hashes, &t.size}
 	}
 	return []*uint64{&t.hashes, &t.size, &t.bodies}

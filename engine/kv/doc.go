@@ -55,11 +55,12 @@
 //
 // # Levels
 //
-// Builds up to f9f75f0a know only the operations up to OpMulti. A store behaves exactly like them, with the same
-// results, hashes and snapshots, until a batch has the level 1 (wire.Batch.Level). The engine sets that once every member
-// supports it. In a new cluster that is from the start, or on an engine.Transport of your own once all members have
-// started. The level is then part of the state. A state machine that wraps a store must embed *KV, or the engine neither
-// raises the level nor makes keys expire.
+// A store executes each batch by the rules of its level (wire.Batch.Level), so that an old log has the results that it had.
+// The level is part of the state, and never falls. The engine gives every new batch at least level 6. A state machine that
+// wraps a store must embed *KV, or the engine neither raises the level nor makes keys expire.
+//
+// At level 0, which is that of a store before its first batch, there are only the operations up to OpMulti. Level 1 adds
+// the others.
 //
 // Level 2 adds the parts of a tick in brackets. A multi is then executed only if the values that it gets fit in the reply,
 // or if it has the reply to itself.
@@ -102,7 +103,7 @@
 // # Structure
 //
 // The executor (executor.go) holds all logic, and changes keys only in its method change. It keeps the records in a store
-// (store.go), which is in memory (memory.go) or on disk (disk.go).
+// (store.go), which is in memory (memory.go) or on disk (disk.go). What was different below level 6 is in old_levels.go.
 //
 // In memory, a key takes about 110 bytes if the key and its value total at most 32 bytes. Larger ones grow in steps of
 // 64 bytes. Values are overwritten in place, so an overwrite of similar size allocates nothing. Once purged keys take a

@@ -107,7 +107,7 @@ func (x *executor) Renumber(s wire.Slot) {
 // execute executes one command and appends its result to dst.
 func (x *executor) execute(dst, cmd []byte) []byte {
 	var c Command
-	if !c.decode(cmd) || c.level > x.level {
+	if !c.decode(cmd) || !x.knows(&c) {
 		return appendResult(dst, StatusMalformed, 0)
 	}
 	if c.step.Keys != 0 {

@@ -2,7 +2,6 @@ package kv
 
 import (
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -54,14 +53,14 @@ func (h *head) setCeiling(ceiling uint64) {
 }
 
 // mayBeLock reports whether c writes a short value with a time to live. On condition that a key is absent, that is how
-// HTTP clients and older clients take a lock.
+// HTTP clients take a lock.
 func (h *head) mayBeLock(c *Command) bool {
-	return h.level >= feature.PlainLocks && c.number != 0 && len(c.Value) < longValue
+	return h.favorsPlainLocks() && c.number != 0 && len(c.Value) < longValue
 }
 
 // queueRoom is lockRoom for the commands of package locks. Writes that only resemble locks must not use it up.
 func (h *head) queueRoom() uint64 {
-	if h.level < feature.PlainLocks {
+	if !h.favorsPlainLocks() {
 		return lockRoom
 	}
 	return 2 * lockRoom

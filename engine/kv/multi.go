@@ -8,7 +8,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -131,11 +130,9 @@ func cutList(p []byte) (list multiList, rest []byte, ok bool) {
 		if c, rest, ok = cutBytes(rest); !ok || len(c) == 0 || !operations[c[0]].inMulti {
 			return list, nil, false
 		}
-		decoded, ok := DecodeCommand(c)
-		if !ok {
+		if _, ok := DecodeCommand(c); !ok {
 			return list, nil, false
 		}
-		list.level = max(list.level, decoded.level)
 	}
 	list.p = p[:len(p)-len(rest)]
 	return list, rest, true
@@ -143,9 +140,8 @@ func cutList(p []byte) (list multiList, rest []byte, ok bool) {
 
 // multiList is a validated list of n encoded commands.
 type multiList struct {
-	n     int
-	p     []byte
-	level uint64 // the highest level of a command
+	n int
+	p []byte
 }
 
 // all yields the commands.
@@ -154,18 +150,25 @@ func (l multiList) all(yield func(cmd []byte) bool) {
 	}
 }
 
-// checkMulti reports whether p, the bytes after the op, is a well-formed multi, and which level it needs.
-func checkMulti(p []byte) (level uint64, ok bool) {
+// checkMulti reports whether p, the bytes after the op, is a well-formed multi.
+func checkMulti(p []byte) bool {
+	_, _, ok := listsOf(p)
+	return ok
+}
+
+// listsOf returns the two lists of a multi; p holds the bytes after the op. ok is false if the multi is malformed.
+func listsOf(p []byte) (then, otherwise multiList, ok bool) {
 	n, p, ok := cutCount(p)
 	for ; ok && n > 0; n-- {
 		_, p, ok = cutGuard(p)
 	}
-	for i := 0; ok && i < 2; i++ {
-		var list multiList
-		list, p, ok = cutList(p)
-		level = max(level, list.level)
+	if ok {
+		then, p, ok = cutList(p)
 	}
-	return level, ok && len(p) == 0
+	if ok {
+		otherwise, p, ok = cutList(p)
+	}
+	return then, otherwise, ok && len(p) == 0
 }
 
 // multiResultMax is the maximum size of the result of one command in a multi, excluding its value.
@@ -211,12 +214,12 @@ func (x *executor) multi(dst, p []byte) []byte {
 	return dst
 }
 
-// replyOf returns the space that list needs in the block's reply. From level 2 on that includes the values that it gets,
+// replyOf returns the space that list needs in the block's reply. That includes the values that it gets,
 // or other callers' results could displace a value that the list then overwrites.
 func (x *executor) replyOf(list multiList) int {
 	n := list.n * multiResultMax
 	for cmd := range list.all {
-		if op := Op(cmd[0]); x.level < feature.TxnValues || op != OpGet && op != OpCAS {
+		if op := Op(cmd[0]); !x.reservesValues() || op != OpGet && op != OpCAS {
 			continue
 		}
 		size := len(x.visible(x.peekCurrent(keyOf(cmd))).value)

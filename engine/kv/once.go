@@ -7,12 +7,11 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // The store remembers idempotency keys in 65,536 reserved keys, each of which holds a list of receipts, oldest first.
-// Clients of builds up to f9f75f0a maintain the same lists themselves, so the layout must never change:
+// Stores and old logs hold such lists, so the layout must never change:
 //
 //	key      0xff 0xff | bytes 16 and 17 of the SHA-256 of the idempotency key
 //	receipt  its bytes 0 to 15 | 8 bytes of the command's SHA-256 | seconds since 1970 i64 | status u8 | version u64 |
@@ -34,8 +33,8 @@ func holdsReceipts(key []byte) bool { return len(key) == 4 && key[0] == 0xff && 
 // AppendOnce appends a command that executes the write cmd, unless the store remembers the idempotency key id. If it
 // does, the result is the first one again, or StatusReused if cmd differs. The store remembers an id for at least 10
 // minutes, measured between the times now of the callers. If that leaves no space for id, the result is StatusBusy.
-// From level 3 on, a time that is far ahead does not keep its id for longer than the ids that follow it.
-// From level 5 on, the cluster's time counts too while a voter is short of memory or disk space. Package kvclient passes
+// A time that is far ahead does not keep its id for longer than the ids that follow it.
+// The cluster's time counts too while a voter is short of memory or disk space. Package kvclient passes
 // that time as now, so that no single clock can shorten the 10 minutes.
 //
 // A repeated result leaves out the value that a cas found. If the result of a multi exceeds 256 bytes, the repetition
@@ -77,13 +76,9 @@ func (x *executor) once(dst []byte, c *Command) []byte {
 		}
 	}
 	now := int64(le.Uint64(request[timeAt:]))
-	keep := receipts.Kept
-	if x.level < feature.ReceiptExpiry {
-		keep = receipts.Max
-	}
-	list, ok := receipts.Trim(list, keep, now, x.level < feature.ReceiptSkew)
+	list, ok := receipts.Trim(list, x.receiptsKept(), now, x.trustsClocks())
 	if !ok {
-		if x.level >= feature.ReceiptSkew && receipts.NeedsMarker(list, now) {
+		if !x.trustsClocks() && receipts.NeedsMarker(list, now) {
 			x.list = receipts.AppendMarker(append(x.list[:0], list...), now)
 			x.change(x.peekCurrent(c.Key), c.Key, x.list, true, 0)
 		}
@@ -132,7 +127,7 @@ func (x *executor) purgeReceipts(dst []byte, part uint64, now int64) []byte {
 			kept++
 			continue
 		}
-		// The record stays, because clients that maintain a list rely on its version. Removing it would raise the floor.
+		// The record stays, because removing it would raise the floor.
 		x.change(r, key, nil, true, 0)
 		purged++
 	}

@@ -102,7 +102,7 @@ type Stats struct {
 	Expiring uint64 // live keys that have a time to live
 	Bytes    uint64 // the lengths of all keys and values, plus 32 for each live or deleted key
 	Quota    uint64 // the limit for Bytes, or 0 if there is none
-	Upgraded bool   // the store executes the commands that builds up to f9f75f0a lack
+	Upgraded bool   // Level is above 0
 	Level    uint64 // the level in force; it follows the cluster's with the next command, and never falls
 	Base     uint64 // the version from which writes count after a restore or a refound, or 0
 }

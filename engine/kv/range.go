@@ -25,7 +25,7 @@ func AppendQueryRange(dst, prefix, from []byte, limit int) []byte {
 
 // AppendQueryLive is like AppendQueryRange, but the page leaves out deleted keys, and the store spends no time on them.
 // Unless budget is 0, the page ends before the row that would take its keys and values past that many bytes, even if it
-// is then empty. Builds up to f9f75f0a answer this query with ErrQuery.
+// is then empty.
 func AppendQueryLive(dst, prefix, from []byte, limit, budget int) []byte {
 	return appendRange(binary.AppendUvarint(append(dst, queryLive), uint64(max(budget, 0))), prefix, from, limit)
 }

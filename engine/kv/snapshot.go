@@ -146,20 +146,17 @@ func (s *snapWriter) flush(least int) bool {
 	return s.err == nil
 }
 
-// writeSnapshot writes a store's snapshot. records must yield each record once with its row, and in row order if
-// h.level is 0.
+// writeSnapshot writes a store's snapshot. records must yield each record once with its row, and in row order unless
+// h.numbersRows.
 func writeSnapshot(w io.Writer, h head, records iter.Seq2[uint64, record]) (int64, error) {
 	out, rows := snapWriter{w: w, buf: make([]byte, 0, min(headSize+64*h.rows, flushBytes+4096))}, uint64(0)
-	if h.level == 0 {
-		out.buf = h.append(out.buf, kvMagic)
-	} else {
-		out.buf = h.marshal(out.buf)
-	}
+	out.buf = h.appendSnapshotHead(out.buf)
 	for row, r := range records {
 		buf := append(wire.AppendCommand(out.buf, r.key()), r.flags())
 		buf = binary.AppendUvarint(buf, r.version())
 		buf = binary.AppendUvarint(buf, uint64(r.slot()))
-		if buf = wire.AppendCommand(buf, r.value()); h.level > 0 {
+		buf = wire.AppendCommand(buf, r.value())
+		if h.numbersRows() {
 			buf = binary.AppendUvarint(buf, row)
 		}
 		if deadline := r.deadline(); deadline != 0 {
@@ -242,8 +239,7 @@ func readSnapshot(src io.Reader, add func(*item) error) (h head, err error) {
 		}
 		_, _ = in.Discard(len(p) - len(rest)) // these bytes are buffered
 	} else {
-		h.snapHead, err = readHead(in, kvMagic)
-		h.nextRow, h.unsorted = h.rows, h.rows
+		h, err = readLevel0Head(in)
 	}
 	if err != nil {
 		return h, err
@@ -260,7 +256,7 @@ func readSnapshot(src io.Reader, add func(*item) error) (h head, err error) {
 			return h, fmt.Errorf("kv: snapshot's row %d of %d: %w", i, h.rows, err)
 		}
 	}
-	if h.level > 0 && sums != h.counts {
+	if h.numbersRows() && sums != h.counts {
 		return h, fmt.Errorf("%w: snapshot's rows add up to %+v, not %+v", ErrMalformed, sums, h.counts)
 	}
 	h.counts = sums
@@ -282,7 +278,8 @@ func (it *item) read(in *bufio.Reader, h *head) (err error) {
 	if err == nil {
 		err = readBytes(in, &it.value, wire.CommandBytesMax)
 	}
-	it.row, it.deadline = number(h.level > 0, it.row), number(h.level > 0 && flags&flagDeadline != 0, 0)
+	it.row = number(h.numbersRows(), it.row)
+	it.deadline = number(h.numbersRows() && flags&flagDeadline != 0, 0)
 	if err != nil {
 		return noEOF(err)
 	}

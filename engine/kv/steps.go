@@ -13,7 +13,7 @@ import (
 
 // Prefix deletion, compaction and expiry may concern any number of keys, so each command does only one step. The steps
 // in one call of Apply share workMax units of work. A key costs one, and one more for each workBytes of its record.
-// From level 6 on, the proposer can ask for a smaller step; see package cleanup.
+// The proposer can ask for a smaller step; see package cleanup.
 const (
 	workMax   = 4096
 	workBytes = 2048

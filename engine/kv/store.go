@@ -6,7 +6,6 @@ import (
 	"math"
 
 	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -46,7 +45,7 @@ type store interface {
 type head struct {
 	snapHead // its rows counts the records
 
-	level     uint64 // 0 as long as the store must behave like builds up to f9f75f0a
+	level     uint64 // the highest level of a batch so far; see old_levels.go
 	nextRow   uint64 // the row of the next new key
 	floor     uint64 // the highest purged version, which is the version of every key without a record
 	floorSlot uint64 // the last slot in which a purged key was written
@@ -70,8 +69,7 @@ func (h *head) fields() []*uint64 {
 		&h.floorSlot, &h.now, &h.quota, &h.unsorted, &h.live, &h.dead, &h.timed, &h.bytes}
 }
 
-// headSize is the size of the head at level 1. From level 2 on, slack follows, from level 4 on the ceiling,
-// and from level 7 on the base.
+// headSize is the size of the head without its laterFields.
 const (
 	headSize    = 8 + 15*8
 	headSizeMax = headSize + 3*8
@@ -80,17 +78,8 @@ const (
 // marshal appends the head as it appears in a snapshot of the current format.
 func (h *head) marshal(dst []byte) []byte {
 	dst = append(dst, kvMagic2...)
-	for _, f := range h.fields() {
+	for _, f := range append(h.fields(), h.laterFields()...) {
 		dst = le.AppendUint64(dst, *f)
-	}
-	if h.level >= feature.ClockSlack {
-		dst = le.AppendUint64(dst, h.slack)
-	}
-	if h.level >= feature.Shortage {
-		dst = le.AppendUint64(dst, h.ceiling)
-	}
-	if h.level >= feature.Renumbering {
-		dst = le.AppendUint64(dst, h.base)
 	}
 	return dst
 }
@@ -103,30 +92,19 @@ func (h *head) unmarshal(p []byte) (rest []byte, err error) {
 	for i, f := range h.fields() {
 		*f = le.Uint64(p[8+8*i:])
 	}
-	switch p = p[headSize:]; {
-	case h.level < feature.ClockSlack:
-		return p, nil
-	case len(p) < 8 || le.Uint64(p) > slackMax:
+	p = p[headSize:]
+	later := h.laterFields()
+	if len(p) < 8*len(later) {
 		return nil, fmt.Errorf("%w: head of level %d", ErrMalformed, h.level)
 	}
-	h.slack = le.Uint64(p)
-	p = p[8:]
-	switch {
-	case h.level < feature.Shortage:
-		return p, nil
-	case len(p) < 8:
-		return nil, fmt.Errorf("%w: head of level %d", ErrMalformed, h.level)
+	for _, f := range later {
+		*f = le.Uint64(p)
+		p = p[8:]
 	}
-	h.ceiling = le.Uint64(p)
-	p = p[8:]
-	switch {
-	case h.level < feature.Renumbering:
-		return p, nil
-	case len(p) < 8:
-		return nil, fmt.Errorf("%w: head of level %d", ErrMalformed, h.level)
+	if h.slack > slackMax {
+		return nil, fmt.Errorf("%w: head with a slack of %d ms", ErrMalformed, h.slack)
 	}
-	h.base = le.Uint64(p)
-	return p[8:], nil
+	return p, nil
 }
 
 // count updates the sums for a write that replaces old with it. If old is nil, count also assigns the row.

@@ -16,6 +16,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv/internal/locks"
 	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
+	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/internal/test/testlong"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -226,7 +227,7 @@ func (h *clockHost) Sleep(d time.Duration) error {
 func (h *clockHost) Propose(cmd []byte) ([]byte, error) {
 	delay := func() time.Duration { return time.Duration(h.rng.Int64N(int64(h.delay))) >> h.rng.IntN(8) }
 	_ = h.Sleep(delay())
-	result := apply(h.t, h.m, h.m.slot+1, batch(h.t, block(1, 1, cmd)).WithLevel(1+uint8(btoi(h.now > 3*time.Minute))))[0]
+	result := apply(h.t, h.m, h.m.slot+1, batch(h.t, block(1, 1, cmd)).WithLevel(feature.Lowest))[0]
 	for k, at := range h.written {
 		if !h.m.lookup([]byte(k)).present() {
 			if h.now-at < testTTL {
