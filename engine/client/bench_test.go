@@ -41,7 +41,7 @@ func (e *echo) Frame(f *wire.Buffer) {
 		_ = wire.DecodeQuery(f.Bytes(), &q)
 		wire.AppendAnswer(out, testCluster, h.Group, 1, &wire.Answer{Request: q.Request})
 	default:
-		text, _ := json.Marshal(Welcome{Node: 1, Leader: 1})
+		text, _ := json.Marshal(Welcome{Node: 1, Leader: 1, Queries: true})
 		wire.AppendControl(out, testCluster, h.Group, 1, &wire.Control{Kind: wire.KindWelcome, Text: text})
 	}
 	e.conn.Send(out)

@@ -77,7 +77,6 @@ type Client struct {
 	askLimit    int   // see mayAsk; below queryPipeline at first, and while large answers fill the link
 	answerTook  int64 // how long the latest large answer took; decays with each small one
 	queried     int   // pending GoQuery and Ask calls; at most Config.QueriesMax
-	multiQuery  bool  // the most recent leader accepts several queries in one frame
 	slow        slowQueries
 	freeQuery   []*query
 	nextQuery   uint64

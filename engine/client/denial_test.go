@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 
 	"github.com/paxbench/paxbench/engine/transport"
 )
@@ -22,4 +23,17 @@ func TestDenialsAreDistinguished(t *testing.T) {
 			t.Errorf("%v: %v, want %v", reason, got, want)
 		}
 	}
+}
+
+// A node that lacks a part of the protocol would drop the connection at the first list of queries. Dial must say so instead
+// of timing out.
+func TestDialRefusesOldRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, 3)
+		c.oldRelease = true
+		_, err := Dial(t.Context(), testConfig(c))
+		if !errors.Is(err, ErrVersion) || !errors.Is(err, errOldNode) || errors.Is(err, ErrTimeout) {
+			t.Error(err)
+		}
+	})
 }

@@ -39,8 +39,7 @@
 //
 // Query and GoQuery batch in the same way: once 16 blocks of queries are in flight, further queries are collected in
 // the next block. Callers that already have a batch of queries can use NewQueries and Ask. All queries of a block read
-// the same state, unless their answers are so large that they arrive in several parts. A node that runs an older build
-// receives the queries one at a time.
+// the same state, unless their answers are so large that they arrive in several parts.
 //
 // A query that the state machine runs in the background (engine.ConcurrentQuerier) leaves its block and is sent again on
 // its own, so that the others do not wait for it. It may read a later state.

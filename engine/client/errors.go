@@ -79,7 +79,7 @@ func newQueryError(text []byte) error {
 		return ErrInvalid // the node itself refused the query because the group does not exist
 	}
 	why := string(text[:min(len(text), queryErrorBytes)])
-	if rest, ok := strings.CutPrefix(why, ErrDiverged.Error()); ok { // older clients would reject a status of its own
+	if rest, ok := strings.CutPrefix(why, ErrDiverged.Error()); ok { // clients of v0.9.0 would reject a status of its own
 		return fmt.Errorf("%w%s", ErrDiverged, rest)
 	}
 	return &QueryError{why}
@@ -150,8 +150,14 @@ var (
 	errBlockTooLarge      = fmt.Errorf("%w: more than %d bytes", ErrTooLarge, wire.CommandBytesMax)
 )
 
-// denial maps a node's permanent rejection of a connection to an exported error. It returns nil for any other err.
+// errOldNode is the reason for leaving a node that lacks a part of the protocol.
+var errOldNode = errors.New("the node runs a release before v0.9.0: upgrade its cluster, or use a client of its release")
+
+// denial maps a permanent rejection of a connection to an exported error. It returns nil for any other err.
 func denial(err error) error {
+	if errors.Is(err, errOldNode) {
+		return ErrVersion
+	}
 	if d, ok := errors.AsType[*transport.DeniedError](err); ok {
 		switch d.Reason {
 		case transport.RejectCluster:

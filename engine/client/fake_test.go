@@ -30,7 +30,7 @@ type fakeCluster struct {
 	dialer transport.Dialer // nil for sockets
 
 	// These fields are set before a client connects.
-	receipts    bool          // the nodes send receipts, unlike older builds
+	receipts    bool          // the nodes send receipts
 	forwards    bool          // followers offer to serve clients
 	answerBytes int           // padding of each answer
 	replicate   time.Duration // if set, blocks have no results, and each takes this long
@@ -39,7 +39,7 @@ type fakeCluster struct {
 	leader      wire.NodeID
 	short       map[wire.NodeID]string // the resource shortage that each node reports, if any
 	clusterUUID string
-	modern      bool                   // the nodes run a build that has cluster UUIDs, even if clusterUUID is empty
+	oldRelease  bool                   // the nodes run v0.1.0
 	members     map[wire.NodeID]string // if set, the nodes advertise these members instead of their own addresses
 	slot        wire.Slot
 	sessions    map[wire.SessionID]*fakeSession
@@ -102,7 +102,7 @@ type fakeNode struct {
 
 // newFakeCluster starts n nodes. They use sockets, or pipes if the test runs in virtual time.
 func newFakeCluster(t testing.TB, n int) *fakeCluster {
-	c := &fakeCluster{listen: net.Listen, t: t, leader: 1, sessions: map[wire.SessionID]*fakeSession{},
+	c := &fakeCluster{clusterUUID: "00", listen: net.Listen, t: t, leader: 1, sessions: map[wire.SessionID]*fakeSession{},
 		executed: map[string]int{}}
 	if clock.Virtual() {
 		p := &pipes{}
@@ -277,7 +277,7 @@ func (h *fakeHandler) control(f *wire.Buffer) {
 		c.mu.Lock()
 		c.hellos++
 		w := Welcome{Node: h.n.id, Cluster: testCluster, Leader: c.leader, Members: map[wire.NodeID]string{}, Groups: 256,
-			Short: c.short[h.n.id], Founding: c.clusterUUID, Queries: c.modern, Forwards: c.forwards && c.leader != h.n.id}
+			Short: c.short[h.n.id], Founding: c.clusterUUID, Queries: !c.oldRelease, Forwards: c.forwards && c.leader != h.n.id}
 		for _, n := range c.nodes {
 			w.Members[n.id] = n.addr
 		}

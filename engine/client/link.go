@@ -23,14 +23,13 @@ type Welcome struct {
 	Groups  int                    `json:"groups"`
 
 	// Short names the resource shortage that keeps the node from voting: "room" for disk space, or "files" for file
-	// descriptors. It is empty if there is no shortage or the node runs an older build.
+	// descriptors. It is empty if there is no shortage.
 	Short string `json:"short,omitempty"`
 
-	// Founding is the cluster UUID, which is chosen at bootstrap. It is empty if none has been chosen yet or the node
-	// runs an older build.
+	// Founding is the cluster UUID, which is chosen at bootstrap. It is empty if none has been chosen yet.
 	Founding string `json:"founding,omitempty"`
 
-	// Queries reports whether the node accepts several queries in one frame. Older builds don't.
+	// Queries reports that the node accepts several queries in one frame. A Client refuses a node that does not.
 	Queries bool `json:"queries,omitempty"`
 
 	// SlowQueries reports whether the group may run queries in the background, and accepts wire.Queries.SkipSlow.
@@ -102,7 +101,6 @@ type link struct {
 	roundTrip      time.Duration // the fastest answer to a Hello, or 0
 	attemptTimeout int64         // how long the node may stay silent while requests are in flight
 	node           wire.NodeID
-	multiQuery     bool // the node accepts several queries in one frame
 	slowQueries    bool // see Welcome.SlowQueries
 }
 
@@ -206,6 +204,9 @@ func (l *link) Frame(f *wire.Buffer) {
 		l.c.answers(l, f)
 	case wire.KindWelcome:
 		w, err := parseWelcome(f.Bytes())
+		if err == nil && !w.Queries {
+			err = errOldNode
+		}
 		if err != nil {
 			l.violation(err)
 			return
@@ -278,7 +279,6 @@ func (c *Client) attach(l *link, now int64) {
 	}
 	c.sendAgain(now)
 	c.askAllAgain(nil)
-	c.multiQuery = l.multiQuery
 	byID := func(a, b *query) int { return cmp.Compare(a.id, b.id) }
 	slices.SortFunc(c.asks, byID)
 	slices.SortFunc(c.slow.asks, byID)

@@ -281,7 +281,7 @@ func (c *Client) welcomed(l *link, w *Welcome, took time.Duration, asking bool) 
 		c.clusterUUID, c.advertised = w.Founding, w.Members
 	}
 	defer c.mu.Unlock()
-	l.node, l.multiQuery = w.Node, w.Queries
+	l.node = w.Node
 	l.slowQueries = w.SlowQueries
 	if took > 0 && (l.roundTrip == 0 || took < l.roundTrip) {
 		l.roundTrip = took

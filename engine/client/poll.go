@@ -75,13 +75,10 @@ func (p *poll) census() (all census.Census) {
 }
 
 func (w *Welcome) counted() census.Answer {
-	return census.Answer{Node: w.Node, UUID: w.Founding, Members: w.Members, AnyCluster: w.legacy()}
+	return census.Answer{Node: w.Node, UUID: w.Founding, Members: w.Members}
 }
 
-// legacy reports whether the node runs a build from before cluster UUIDs.
-func (w *Welcome) legacy() bool { return w.Founding == "" && !w.Queries }
-
-func (w *Welcome) belongsTo(uuid string) bool { return w.counted().BelongsTo(uuid) }
+func (w *Welcome) belongsTo(uuid string) bool { return w.Founding == uuid }
 
 func (w *Welcome) excludes(other *Welcome) bool { return w.counted().Excludes(other.counted()) }
 
@@ -140,7 +137,7 @@ func (s *search) heardEnough(w *Welcome) bool {
 	p, addrs := &s.poll, s.book.given
 	if slices.ContainsFunc(p.answers, func(a answer) bool { return a.excludes(w) }) {
 		addrs = s.book.all()
-	} else if w.legacy() || 2*p.census().Votes(w.Founding, w.Members) > len(addrs) {
+	} else if 2*p.census().Votes(w.Founding, w.Members) > len(addrs) {
 		return true
 	} else if s.finding != nil && s.finding.vetted && s.finding.welcome.Founding == w.Founding {
 		return true
@@ -198,11 +195,12 @@ func (c *Client) boundUUID() string {
 // another cluster. mu must be held.
 func (c *Client) join(w *Welcome) bool {
 	switch {
-	case w.Founding == c.clusterUUID && (w.Founding != "" || w.legacy()):
+	case w.Founding == c.clusterUUID && w.Founding != "":
 	case !c.isReady():
 		c.clusterUUID, c.openID = w.Founding, 0 // also forget the request for a session that went to the previous node
-	case c.clusterUUID == "" || w.legacy():
-		c.clusterUUID, c.unproven = cmp.Or(c.clusterUUID, w.Founding), true
+	case c.clusterUUID == "":
+		c.clusterUUID = w.Founding
+		c.unproven = true
 	default:
 		return false
 	}

@@ -26,7 +26,7 @@ func (c *fakeCluster) bootstrapAgain(uuid string) {
 		n.stop()
 	}
 	c.mu.Lock()
-	c.clusterUUID, c.modern, c.slot = uuid, true, 0
+	c.clusterUUID, c.slot = uuid, 0
 	clear(c.sessions)
 	c.mu.Unlock()
 	for _, n := range c.nodes {

@@ -62,7 +62,7 @@ func (c *Client) GoQuery(req []byte, mode wire.QueryMode, done Done) error {
 	}
 	open := &c.openQueries[mode]
 	q := *open
-	if q == nil || !c.multiQuery || !q.add(&c.c, req) {
+	if q == nil || !q.add(&c.c, req) {
 		q = c.getQuery(mode)
 		q.add(&c.c, req)
 		c.enqueueQuery(q)
@@ -125,8 +125,8 @@ type QueriesResult struct {
 }
 
 // Next returns the outcome of the next query in the list. The result is valid until the next call. ok is false at the
-// end of the list, or if Err is set. All results have the same Slot, unless the answers were too large for one frame, a
-// query ran in the background, or the node runs an older build.
+// end of the list, or if Err is set. All results have the same Slot, unless the answers were too large for one frame, or a
+// query ran in the background.
 func (r *QueriesResult) Next() (one *Result, ok bool) {
 	if len(r.had) > 0 {
 		r.one, r.had = r.had[0], r.had[1:]
@@ -278,8 +278,6 @@ func (c *Client) askFrom(queue *[]*query) {
 		}
 		if c.asked > 0 && q.deadline-now < c.answerTook {
 			c.closeQuery(q) // leave it to expire, because its answer would be too late and would delay all others
-		} else if q.count > 1 && !c.link.multiQuery {
-			c.scatter(q)
 		} else if !c.sendQuery(q, now) {
 			break
 		}
@@ -290,8 +288,6 @@ func (c *Client) askFrom(queue *[]*query) {
 // mayAsk reports whether the limits on the blocks in flight leave space for q. mu must be held.
 func (c *Client) mayAsk(q *query) bool {
 	switch {
-	case !c.link.multiQuery:
-		return c.asked < c.c.QueriesMax
 	case q.slow:
 		return c.slow.possible < c.askLimit
 	case c.asked == c.slow.possible && c.skipsSlow(q): // all blocks in flight may be slow, and the limit may have fallen

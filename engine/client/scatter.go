@@ -3,12 +3,9 @@ package client
 import (
 	"errors"
 	"sync/atomic"
-
-	"github.com/paxbench/paxbench/wire"
 )
 
-// scattered tracks a list of queries that are answered separately, because some are slow or the node does not support
-// Queries frames.
+// scattered tracks a list of queries that are answered separately, because some are slow.
 type scattered struct {
 	c      *Client
 	q      query // a copy of the original list
@@ -20,19 +17,6 @@ type scattered struct {
 type piece struct {
 	of     *scattered
 	result Result
-}
-
-// scatter replaces a query block with one block per query. The caller must remove q from c.asks. mu must be held.
-func (c *Client) scatter(q *query) {
-	c.closeQuery(q)
-	delete(c.queries, q.id)
-	c.separateCallbacks(q)
-	all := wire.Questions(q.body, q.count)
-	for i := range q.count {
-		req, _ := all.Next()
-		c.asks = append(c.asks, c.singleQuery(q, i, req))
-	}
-	c.putQuery(q)
 }
 
 // separateCallbacks gives each query of q a callback of its own, if q is a list from Ask. mu must be held.

@@ -403,7 +403,7 @@ func (s *search) end(p *contact) {
 		effect{kind: effectAttach, contact: p, publish: s.state == stateSearching || s.state == stateConfirmed})
 	s.book.adopt(p.welcome.Members)
 	s.settle(p)
-	if s.uuid == "" && p.welcome.Founding == "" && !p.welcome.legacy() {
+	if s.uuid == "" && p.welcome.Founding == "" {
 		s.scheduleRefresh(refreshMin)
 	} else {
 		s.scheduleRefresh(refreshInterval)

@@ -60,7 +60,7 @@ func (c *Client) openReply(l *link, r *wire.Reply, now int64) {
 		c.session, c.nextSeq, c.openID, c.openSent = r.Session, 1, 0, 0
 		c.stats.Sessions++
 		c.pauseStep, c.unproven = c.c.RetryMin, false
-		if c.clusterUUID == "" && l.multiQuery {
+		if c.clusterUUID == "" {
 			// Ask for the cluster UUID again, because it may have been chosen since the node's last answer.
 			l.hello()
 		}

@@ -85,13 +85,12 @@ func TestFullLink(t *testing.T) {
 	cases := []struct {
 		mbit, size, callers int
 		roundTrip           time.Duration
-		read, oldNodes      bool
+		read                bool
 	}{
 		{mbit: 1, size: 1 << 20, callers: 1, roundTrip: 300 * time.Millisecond},
 		{mbit: 1, size: 64 << 10, callers: 64, roundTrip: 300 * time.Millisecond},
 		{mbit: 1, size: 4 << 10, callers: 512, roundTrip: time.Millisecond},
 		{mbit: 10, size: 1 << 20, callers: 4, roundTrip: 50 * time.Millisecond},
-		{mbit: 10, size: 1 << 20, callers: 4, roundTrip: 50 * time.Millisecond, oldNodes: true},
 		{mbit: 10, size: 1 << 20, callers: 64, roundTrip: 300 * time.Millisecond},
 		{mbit: 1, size: 1 << 20, callers: 1, roundTrip: 300 * time.Millisecond, read: true},
 		{mbit: 10, size: 1 << 20, callers: 32, roundTrip: 50 * time.Millisecond, read: true},
@@ -103,7 +102,7 @@ func TestFullLink(t *testing.T) {
 		t.Run(fmt.Sprintf("%+v", x), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeCluster(t, 3)
-				f.modern, f.clusterUUID, f.forwards, f.receipts = true, "01", true, !x.oldNodes
+				f.clusterUUID, f.forwards, f.receipts = "01", true, true
 				f.answerBytes, f.replicate = x.size, x.roundTrip
 				defer time.Sleep(time.Hour) // lets the link drain
 				c := dial(t, Config{Cluster: testCluster, Addrs: f.addrs(),

@@ -46,8 +46,8 @@ func TestSplitBlockKeepsRequests(t *testing.T) {
 	}
 }
 
-// TestSplitQueriesKeepRequests is like TestSplitBlockKeepsRequests, for queries that a node answers in part, or takes only
-// one at a time. A part without the mode could return a stale answer to a linearizable read.
+// TestSplitQueriesKeepRequests is like TestSplitBlockKeepsRequests, for queries that a node answers in part, or skips as
+// slow. A part without the mode could return a stale answer to a linearizable read.
 func TestSplitQueriesKeepRequests(t *testing.T) {
 	for _, mode := range []wire.QueryMode{wire.QueryLinearizable, wire.QueryStale, wire.QueryLease} {
 		c := &Client{c: Config{BlockCommands: 10, BlockBytes: 1000}, queries: map[uint64]*query{}}
@@ -77,7 +77,10 @@ func TestSplitQueriesKeepRequests(t *testing.T) {
 			t.Errorf("the answers go to %v", done.dones)
 		}
 		check(build(2, 4))
-		c.scatter(q)
-		check(build(2, 3), build(3, 4))
+		second := wire.Questions(build(3, 4).body, 1)
+		req, _ := second.Next()
+		delete(c.queries, q.id)
+		c.asks = append(c.asks, c.singleQuery(q, 1, req))
+		check(build(3, 4))
 	}
 }

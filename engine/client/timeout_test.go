@@ -37,7 +37,7 @@ func TestAttemptTimeoutFollowsReplies(t *testing.T) {
 func TestLateRequestKeepsItsTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeCluster(t, 3)
-		f.modern, f.clusterUUID = true, "01"
+		f.clusterUUID = "01"
 		c := dial(t, testConfig(f)) // with a timeout of 10 s
 		f.lead(0)
 		errs := make(chan error, 4)

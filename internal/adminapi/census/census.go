@@ -24,16 +24,11 @@ type Answer struct {
 	Members map[wire.NodeID]string
 	Leads   bool
 	Target  bool // the user has named the node's address
-	// AnyCluster makes the node count for every cluster. It is for a build that predates UUIDs. A newer node that has
-	// no UUID yet does not count, because it may be in a different cluster that has just been bootstrapped.
-	AnyCluster bool
 }
 
-// BelongsTo reports whether the node counts as part of the cluster with the given UUID.
-func (a Answer) BelongsTo(uuid string) bool { return a.UUID == uuid || a.AnyCluster }
-
-// Excludes reports whether a has a cluster UUID, and other is not in that cluster.
-func (a Answer) Excludes(other Answer) bool { return a.UUID != "" && !other.BelongsTo(a.UUID) }
+// Excludes reports whether a has a cluster UUID, and other is not in that cluster. A node without a UUID may be in
+// a different cluster that has just been bootstrapped.
+func (a Answer) Excludes(other Answer) bool { return a.UUID != "" && other.UUID != a.UUID }
 
 // Census holds the answers so far. A node may answer at several addresses.
 type Census []Answer
@@ -41,7 +36,7 @@ type Census []Answer
 // nodes returns the IDs of the nodes that belong to the cluster with the given UUID, each once.
 func (c Census) nodes(uuid string) (ids []wire.NodeID) {
 	for _, a := range c {
-		if a.BelongsTo(uuid) && !slices.Contains(ids, a.Node) {
+		if a.UUID == uuid && !slices.Contains(ids, a.Node) {
 			ids = append(ids, a.Node)
 		}
 	}
