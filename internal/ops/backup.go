@@ -32,7 +32,7 @@ clients. The backup contains every write that was acknowledged before it started
 
 The replicas are compared first: by their states if the state machine is typed, an engine.Hasher (as the key-value
 store is) or an engine.Digester, and otherwise by their results. A replica that differs from the majority is not
-copied. backup warns if they cannot be compared, as with older builds under load.
+copied. backup warns if they cannot be compared.
 
 The state comes from an up-to-date read replica or follower if there is one, and its checksums are verified during
 the transfer. A slow backup prints its progress. If the node fails, or makes no progress for 10 seconds, backup

@@ -41,7 +41,7 @@ enough.
 Exit code 0 means that any one node may be stopped now: all nodes are ready and belong to one cluster, every pair is
 connected in both directions, their state hashes are equal, and the quorums leave a member to spare. A cluster of one
 or two members can never spare one; status says so, and exits with 0 if all else is well. It also says what it could not
-check, for example on nodes that run an older build.
+check, for example a state without a hash.
 
 With --may-stop, exit code 0 means that this one node may be stopped: it reports nothing that would keep it from starting
 again, and every group keeps a quorum of ready, connected nodes. A node that is down or does not vote takes nothing

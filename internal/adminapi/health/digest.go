@@ -6,7 +6,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// DigestOp, followed by a slot, is the administrative operation that returns a Digest. Older builds reject it.
+// DigestOp, followed by a slot, is the administrative operation that returns a Digest.
 const DigestOp = "digest "
 
 // Digest describes a replica's state after a slot. A hash that the replica could not compute is empty.

@@ -8,7 +8,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// These administrative operations concern a node that is not a voter yet. Builds up to v0.6.0 reject them as invalid.
+// These administrative operations concern a node that is not a voter yet.
 const (
 	// ReachOp asks a node to dial another one. The answer is a Link.
 	ReachOp = "reach"

@@ -4,7 +4,7 @@ package health
 
 import "github.com/paxbench/paxbench/wire"
 
-// Op is the administrative operation that returns a Report. Older builds reject it as invalid.
+// Op is the administrative operation that returns a Report.
 const Op = "health"
 
 // Report is a node's answer to Op, in JSON. Fields may be added, but never renamed or removed.
@@ -21,12 +21,12 @@ type Report struct {
 	// Changed and NeedsAll decide whether a member can recover lost votes; see engine.Situation.
 	Changed  bool `json:"changed,omitempty"`
 	NeedsAll bool `json:"needs_all,omitempty"`
-	// Verdict names the highest doubt.Verdict of any group. Builds up to v0.6.0 omit it.
+	// Verdict names the highest doubt.Verdict of any group.
 	Verdict string `json:"verdict,omitempty"`
-	// NeedsPeers reports that --accept-torn-tail would not end the recovery. Builds up to v0.7.0 omit it.
+	// NeedsPeers reports that --accept-torn-tail would not end the recovery.
 	NeedsPeers bool `json:"needs_peers,omitempty"`
 
-	// Quorums lists the configurations that the groups have or are changing to. Builds up to v0.6.0 omit it.
+	// Quorums lists the configurations that the groups have or are changing to.
 	Quorums Quorums `json:"quorums,omitempty"`
 	// Unsaved reports that files of a store are gone, so that the state may exist only in the running process.
 	Unsaved bool `json:"unsaved,omitempty"`

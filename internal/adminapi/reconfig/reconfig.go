@@ -60,9 +60,9 @@ type Listing struct {
 	Leader         wire.NodeID
 	Configurations []Configuration // the one in effect, followed by one that is only chosen
 	Initial        []wire.NodeID   // the initial members; empty if the node does not know them
-	Highest        wire.NodeID     // the highest ID that the group has ever had; 0 if the node runs an older build
+	Highest        wire.NodeID     // the highest ID that the group has ever had
 	Unused         []wire.IDRange  // the IDs below Highest that were never used; nil if the cluster does not track them
-	Changing       *string         // the change that this leader is making, or ""; nil if it runs an older build
+	Changing       string          // the change that this leader is making, or ""
 
 	Node wire.NodeID `json:"-"` // the node that answered
 	ask  Ask
@@ -71,14 +71,14 @@ type Listing struct {
 // Newest returns the last configuration.
 func (l *Listing) Newest() Configuration { return l.Configurations[len(l.Configurations)-1] }
 
-func (l *Listing) makes(ch Change) bool { return l.Changing != nil && *l.Changing == Format(ch) }
+func (l *Listing) makes(ch Change) bool { return l.Changing == Format(ch) }
 
 // blocks reports whether ch must wait for another change. A removal cancels the node's addition or promotion instead.
 func (l *Listing) blocks(ch Change) bool {
-	if l.Changing == nil || *l.Changing == "" || l.makes(ch) {
+	if l.Changing == "" || l.makes(ch) {
 		return false
 	}
-	other, _ := Parse(*l.Changing)
+	other, _ := Parse(l.Changing)
 	return ch.Remove == 0 || ch.Remove != max(other.Add.Node, other.Promote)
 }
 
@@ -156,14 +156,14 @@ func Ensure(ctx context.Context, ch Change, find Find) (r Result, err error) {
 		case l.Leader != l.Node:
 			err = errors.New("the group has no leader")
 		case refusedBy != nil && refusedBy.Node == l.Node && len(l.Configurations) == 1 && !l.makes(ch):
-			// The refusal is final. An older build also reports its loss of leadership as one, but then fails this test.
+			// The refusal is final.
 			if open = false; !l.Newest().has(ch) {
 				return r, &api.MembersError{Reason: strings.TrimPrefix(why.Error(), api.ErrMembers.Error()+": ")}
 			}
 			r.Unchanged = first.Configurations[0].has(ch) && !first.makes(ch)
 			return r, nil
 		case l.blocks(ch):
-			open, err = l.Newest().has(ch), fmt.Errorf("another change is in progress: %s", *l.Changing)
+			open, err = l.Newest().has(ch), fmt.Errorf("another change is in progress: %s", l.Changing)
 		default:
 			first = cmp.Or(first, l)
 			var reply []byte
@@ -209,7 +209,7 @@ func request(ctx context.Context, l *Listing, ch Change, find Find, limit time.D
 			switch now, err := find(waiting); {
 			case errors.Is(err, api.ErrClosed), err == nil && now.Leader == now.Node && now.Node != l.Node:
 				return
-			case err == nil && now.Node == l.Node && (now.Changing == nil || now.makes(ch)):
+			case err == nil && now.Node == l.Node && now.makes(ch):
 				seen = time.Now()
 			}
 		}

@@ -40,8 +40,8 @@ type Conn struct {
 
 func (c *Conn) String() string { return fmt.Sprintf("node %d (%s)", c.Node, c.Addr) }
 
-// Foreign reports whether the node has a cluster UUID other than uuid. A node without one may be new or run an older
-// build, so it is no evidence of another cluster.
+// Foreign reports whether the node has a cluster UUID other than uuid. A node without one may be new, so it is
+// no evidence of another cluster.
 func (c *Conn) Foreign(uuid string) bool { return c.Founding != "" && uuid != "" && c.Founding != uuid }
 
 // Ask runs an admin operation for group g, and decodes the answer.

@@ -24,7 +24,7 @@ type Replica struct {
 
 	Auxiliary bool // set for an auxiliary node, which has no state to read back
 
-	// Groups is the status of the node's groups. It is nil if the node has only one group or is too old to report them.
+	// Groups is the status of the node's groups. It is nil if the node has only one group.
 	Groups *engine.GroupsStatus
 }
 

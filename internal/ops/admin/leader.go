@@ -193,6 +193,7 @@ func (v *Surveyor) FindLeader(ctx context.Context, g wire.GroupID) (found *Conn,
 	if deadline, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(deadline)/4)
 	}
+	parent := ctx
 	ctx, cancel := context.WithCancel(ctx)
 	var conns Conns
 	asked, replies := map[string]bool{}, make(chan *Conn)
@@ -233,12 +234,18 @@ func (v *Surveyor) FindLeader(ctx context.Context, g wire.GroupID) (found *Conn,
 	if len(own) == 0 {
 		return nil, v.unreachable(conns)
 	}
+	best := cmp.Or(leader, own[0])
 	if !v.bound {
+		checking, stop := context.WithTimeout(parent, wait)
+		defer stop()
+		if err := best.refuseOldRelease(checking); err != nil {
+			return nil, err
+		}
 		if err := v.Bind(conns); err != nil {
 			return nil, err
 		}
 	}
-	return cmp.Or(leader, own[0]), nil
+	return best, nil
 }
 
 // settled reports whether the answers so far show that leader is in the real cluster: a majority of its members has

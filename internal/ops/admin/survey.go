@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/base/dns"
 	"github.com/paxbench/paxbench/wire"
@@ -62,7 +61,7 @@ func (v *Surveyor) Survey(ctx context.Context) (*Survey, error) {
 		conns = append(conns, v.connectAll(ctx, distinct(next), (*Conn).describe)...)
 	}
 	s := newSurvey(conns, v.clusterOf(conns))
-	err := cmp.Or(conns.checkDuplicateIDs(v.Cluster), context.Cause(ctx))
+	err := cmp.Or(conns.refuseOldCluster(), conns.checkDuplicateIDs(v.Cluster), context.Cause(ctx))
 	if err == nil && len(s.Members) == 0 {
 		err = v.unreachable(conns)
 	}
@@ -101,9 +100,11 @@ func (c *Conn) describe(ctx context.Context) error {
 	if err := c.Ask(ctx, 1, "status", &c.Status); err != nil {
 		return fmt.Errorf("cluster: status: %w", err)
 	}
+	if err := checkRelease(&c.Status); err != nil {
+		return err
+	}
 	if c.Groups > 1 {
-		// Older builds reject this operation as invalid.
-		if err := c.Ask(ctx, 1, "groups", &c.Each); err != nil && !errors.Is(err, client.ErrInvalid) {
+		if err := c.Ask(ctx, 1, "groups", &c.Each); err != nil {
 			return fmt.Errorf("cluster: groups: %w", err)
 		}
 	}

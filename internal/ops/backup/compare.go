@@ -12,7 +12,6 @@ import (
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/base/feature"
 	"github.com/paxbench/paxbench/internal/base/units"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
@@ -122,10 +121,10 @@ func (t *groupTransfer) compare(ctx context.Context, at wire.Slot, statuses map[
 	answers, begun := make(chan answer, len(statuses)), time.Now()
 	for s, status := range statuses {
 		wait.Go(func() {
-			// An older build has only its current running hash.
+			// The running hash counts if the node has no digest of that slot.
 			x := answer{health.Digest{Slot: status.Applied, Hash: status.StateHash}, s.Node, true}
 			content := status.StateHash != "" || status.Busy != ""
-			if content || byResults && status.LevelSupported >= feature.ResultDigest {
+			if content || byResults {
 				var d health.Digest
 				err := t.await(ctx, s, fmt.Sprint(health.DigestOp, at), status.SnapshotProgress, &d)
 				x.final = d.Content != "" || !content && d.Slot == at || errors.Is(err, client.ErrInvalid)

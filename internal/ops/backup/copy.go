@@ -147,7 +147,7 @@ func (t *groupTransfer) report(s *admin.Conn, format string, args ...any) {
 const transferRounds = 2
 
 // run tries the nodes in turn until one sends the group's snapshot. A node may be working although it shows no
-// progress, for example if it runs an older build. So a round with such a node does not count toward transferRounds.
+// progress, for example while its state machine commits. So a round with such a node does not count toward transferRounds.
 // The node keeps writing, and a later round finds the snapshot ready.
 func (t *groupTransfer) run(ctx context.Context) (b engine.Backup, err error) {
 	var first readPoint

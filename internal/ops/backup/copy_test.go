@@ -18,6 +18,7 @@ import (
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/internal/adminapi/backupfile"
+	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -52,6 +53,9 @@ func (n *fakeNode) QueryOf(_ context.Context, g wire.GroupID, _ []byte, mode wir
 }
 
 func (n *fakeNode) AdminOf(ctx context.Context, g wire.GroupID, op string) ([]byte, error) {
+	if strings.HasPrefix(op, health.DigestOp) {
+		return nil, client.ErrInvalid
+	}
 	next := op == "backup next"
 	slow := op != "status" && n.slowOnce
 	if slow {

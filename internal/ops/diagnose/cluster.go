@@ -82,7 +82,7 @@ const smallCluster = 2
 func (s *Status) quorumFindings() (all []Finding) {
 	var changing []wire.GroupID
 	newest := map[int]wire.Slot{}
-	nodes := slices.DeleteFunc(s.inspectedNodes(), func(m Member) bool { return m.report == nil || m.mayLackMembers() })
+	nodes := slices.DeleteFunc(s.inspectedNodes(), func(m Member) bool { return m.mayLackMembers() })
 	for _, m := range nodes {
 		for i, g := range m.report.Groups {
 			newest[i] = max(newest[i], g.Members)
@@ -112,34 +112,17 @@ func (s *Status) quorumFindings() (all []Finding) {
 	return s.quorumSizeFindings()
 }
 
-// quorumSizeFindings reports quorums that need every member, and members that disagree on the size of a quorum.
+// quorumSizeFindings reports quorums that need every member.
 func (s *Status) quorumSizeFindings() []Finding {
-	needed := s.needed()
-	var strictest []wire.NodeID
-	agree := true
-	for _, m := range s.Members {
-		switch {
-		case m.mismatches() > 0:
-			return nil // linkFindings names the setting that differs
-		case !m.Answers || m.foreign || m.Status.Needed == 0:
-		case m.Status.Needed != needed && m.mayLackMembers():
-		case m.Status.Needed == needed:
-			strictest = append(strictest, m.Node)
-		default:
-			agree = false
-		}
+	if slices.ContainsFunc(s.Members, func(m Member) bool { return m.mismatches() > 0 }) {
+		return nil // linkFindings names the setting that differs
 	}
-	switch {
-	case !agree && strictest != nil: // nodes that run older builds connect even if their quorum sizes differ
-		return []Finding{{What: fmt.Sprintf("the members disagree on the size of a quorum: it is %d only on %s", needed,
-			admin.NodeList(strictest)), Do: "check again if the members are being changed. Otherwise compare --quorum on all " +
-			"nodes, and restart the node that differs on an empty directory, with the others' value and --start auto"}}
-	case len(s.Members) > smallCluster && needed >= len(s.Members):
-		return []Finding{{What: fmt.Sprintf("no failure is tolerated: a quorum needs all %d members", len(s.Members)),
-			Do: "--quorum is fixed at bootstrap, so move the data to a new cluster: 'paxbench backup', then " +
-				"'paxbench restore' on every node, with --node, --peers and --quorum majority"}}
+	if len(s.Members) <= smallCluster || s.needed() < len(s.Members) {
+		return nil
 	}
-	return nil
+	return []Finding{{What: fmt.Sprintf("no failure is tolerated: a quorum needs all %d members", len(s.Members)),
+		Do: "--quorum is fixed at bootstrap, so move the data to a new cluster: 'paxbench backup', then " +
+			"'paxbench restore' on every node, with --node, --peers and --quorum majority"}}
 }
 
 // readinessFindings returns a finding for each node that is not ready, unless one of the known findings already

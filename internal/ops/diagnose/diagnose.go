@@ -65,20 +65,21 @@ type Member struct {
 	// LagSeconds is the time since the oldest slot that the node lacks was chosen, as the leader measures it.
 	LagSeconds float64        `json:"lag_seconds,omitempty"`
 	Leads      int            `json:"leads,omitempty"`  // number of groups that the node leads, if there are several
-	Status     *engine.Status `json:"status,omitempty"` // as reported by the node; older builds omit some fields
-	Links      []health.Link  `json:"links,omitempty"`  // the node's connections with its peers; older builds omit them
-	Memory     health.Memory  `json:"memory,omitzero"`  // the use of the memory budget; older builds omit it
+	Status     *engine.Status `json:"status,omitempty"` // as reported by the node
+	Links      []health.Link  `json:"links,omitempty"`  // the node's connections with its peers
+	Memory     health.Memory  `json:"memory,omitzero"`  // the use of the memory budget
 
 	Resources     []health.Resource `json:"resources,omitempty"`      // the memory and the disk space that are left
 	RefusesGrowth bool              `json:"refuses_growth,omitempty"` // see health.Report
 
-	Store health.Store `json:"store,omitzero"` // the size of the node's state; older builds omit it
+	Store health.Store `json:"store,omitzero"` // the size of the node's state
 
 	refuses   bool // the node is running but rejected our connection
+	outdated  bool // the node runs a release that this build cannot work with
 	foreign   bool // the node's cluster UUID is not the cluster's
 	auxiliary bool
 	groups    *engine.GroupsStatus
-	report    *health.Report // nil if reportErr is set, or if the node does not answer or runs an older build
+	report    *health.Report // nil if reportErr is set, or if the node does not answer
 	reportErr error
 }
 
@@ -181,7 +182,9 @@ func diagnose(found *admin.Found, seen *inspection, id wire.ClusterID, tls strin
 			}
 		}
 		if m.Err != nil {
-			member.Error, member.refuses = m.Why(), errors.As(m.Err, new(*transport.DeniedError)) || errors.Is(m.Err, transport.ErrNoTLS)
+			member.Error = m.Why()
+			member.refuses = errors.As(m.Err, new(*transport.DeniedError)) || errors.Is(m.Err, transport.ErrNoTLS)
+			member.outdated = errors.Is(m.Err, admin.ErrOldRelease)
 		} else {
 			member.Status, member.Lag = &m.Status, lag(&m.Status, leader, chosen)
 		}
@@ -198,7 +201,6 @@ func diagnose(found *admin.Found, seen *inspection, id wire.ClusterID, tls strin
 		}
 	}
 	s.Groups = summarizeGroups(found.Members)
-	s.Unchecked = s.uncheckedNodes()
 	s.Attention = s.findings(reached)
 	s.Notes = append(s.Notes, s.dropNotes()...)
 	s.Notes = slices.Concat(s.Notes, s.slowDisks(), s.handovers(), s.compactionNotes(), s.builds(), s.settingNotes(),
@@ -238,7 +240,7 @@ func (o *inspection) lagOf(id wire.NodeID) (lag health.Lag) {
 
 // lag returns the number of chosen slots that a member has not applied. The nodes are queried at different moments
 // while the log grows, so lag prefers the highest chosen slot that the member itself knows of. It uses the leader's
-// figure, chosen, if the member does not follow the leader or is too old to report its own.
+// figure, chosen, if the member does not follow the leader or has heard of none.
 func lag(s *engine.Status, leader wire.NodeID, chosen wire.Slot) wire.Slot {
 	known := s.Heard
 	if known == 0 || leader != 0 && s.Leader != leader {

@@ -115,8 +115,7 @@ func (s *Status) replacement(id wire.NodeID) string {
 // changeable reports whether the cluster supports membership changes, according to the members that answered.
 func (s *Status) changeable() bool {
 	return !slices.ContainsFunc(s.Members, func(m Member) bool {
-		// older builds do not report FixedMembers
-		return m.Answers && (m.Status.FixedMembers || m.Status.Mode != "multi" || m.Status.AuxiliaryNodes != "")
+		return m.Answers && m.Status.FixedMembers
 	})
 }
 

@@ -34,8 +34,7 @@ func TestStatusFindings(t *testing.T) {
 		state, want string
 		change      func(m []admin.Replica)
 	}{
-		"healthy":      {StateOK, "", func([]admin.Replica) {}},
-		"older builds": {StateOK, "", func(m []admin.Replica) { m[1].Status.Heard, m[1].Status.NodeStatus = 0, engine.NodeStatus{} }},
+		"healthy": {StateOK, "", func([]admin.Replica) {}},
 		"a busy moment": {StateOK, "", func(m []admin.Replica) {
 			m[0].Status.Chosen, m[0].Status.Heard, m[0].Status.Applied = 90000, 90000, 90000
 			m[2].Status.Applied = 940
@@ -190,7 +189,7 @@ func TestStatusOfStore(t *testing.T) {
 		{health.Store{QuotaUsed: 0.95}, "95% of its quota", ""},
 		{health.Store{Keys: 1e4, DeletedKeys: 1e5}, "", "paxbench kv compact --targets a:1"},
 	} {
-		m := Member{Node: 1, Addr: "a:1", Answers: true, Store: x.store,
+		m := Member{Node: 1, Addr: "a:1", Answers: true, Store: x.store, report: &health.Report{},
 			Status: &engine.Status{Leader: 1, NodeStatus: engine.NodeStatus{DiskFree: 1 << 30, DiskSize: 1 << 31}}}
 		s := &Status{Leader: 1, Members: []Member{m}, seen: &inspection{}}
 		findings, notes := append(s.memberFindings(&m), s.quotaFindings()...), s.compactionNotes()

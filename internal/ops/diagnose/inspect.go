@@ -2,14 +2,10 @@ package diagnose
 
 import (
 	"context"
-	"errors"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
-	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
 	"github.com/paxbench/paxbench/internal/base/await"
 	"github.com/paxbench/paxbench/internal/ops/admin"
@@ -28,7 +24,7 @@ type inspection struct {
 // inspected is the latest answer from one address.
 type inspected struct {
 	*admin.Conn
-	report  *health.Report    // nil if err is set, or if the node's build has no health report
+	report  *health.Report    // nil if err is set
 	samples [][]health.Sample // the node's state hashes, by group
 	err     error
 }
@@ -98,36 +94,18 @@ func (n *inspected) ask(ctx context.Context) {
 	defer cancel()
 	var r health.Report
 	n.report, n.samples = nil, nil
-	switch n.err = n.Ask(ctx, 1, health.Op, &r); {
-	case errors.Is(n.err, client.ErrInvalid):
-		n.samples, n.err = currentSamples(ctx, n.Conn), nil
-	case n.err == nil:
-		n.report = &r
-		for _, g := range r.Groups {
-			n.samples = append(n.samples, g.Samples)
-		}
+	if n.err = n.Ask(ctx, 1, health.Op, &r); n.err != nil {
+		return
+	}
+	n.report = &r
+	for _, g := range r.Groups {
+		n.samples = append(n.samples, g.Samples)
 	}
 }
 
-// currentSamples returns each group's current state hash, for a node whose build is too old to send a health report. If
-// ctx ends, it returns the groups that it has read so far.
-func currentSamples(ctx context.Context, conn *admin.Conn) (samples [][]health.Sample) {
-	for g := range wire.GroupID(conn.Groups) {
-		var s engine.Status
-		if conn.Ask(ctx, g+1, "status", &s) != nil {
-			break
-		}
-		samples = append(samples, nil)
-		if hash, err := strconv.ParseUint(s.StateHash, 16, 64); err == nil {
-			samples[g] = []health.Sample{{Slot: s.Applied, Hash: hash}}
-		}
-	}
-	return samples
-}
-
-// inspectedNodes returns the members and read replicas that have answered and belong to this cluster.
+// inspectedNodes returns the members and read replicas that have sent a report and belong to this cluster.
 func (s *Status) inspectedNodes() []Member {
 	return slices.DeleteFunc(s.all(), func(m Member) bool {
-		return s.seen == nil || !m.Answers || m.reportErr != nil || m.foreign
+		return m.report == nil || m.foreign
 	})
 }

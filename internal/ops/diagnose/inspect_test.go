@@ -108,10 +108,6 @@ func TestStatusBlamesOddNode(t *testing.T) {
 			n[0].report.Links[1] = health.Link{Peer: 3, Error: "no", Addr: "wrong:1"} // so node 1 cannot recover
 			n[2].report.Links[0] = health.Link{Peer: 1, Error: "no", Reason: "forgotten_votes"}
 		}},
-		{"restart it once with --rejoin", []wire.NodeID{1}, func(_ members, n nodes) {
-			n[0].report.Links = n[0].report.Links[:1] // node 1 is from before the addition of node 3
-			n[2].report.Links[0] = health.Link{Peer: 1, Error: "no", Reason: "forgotten_votes"}
-		}},
 		{"node 2 runs the older build: upgrade", []wire.NodeID{2}, func(m members, n nodes) {
 			m[0].Status.StateMachineVersionSupported = 1
 			n[0].report.Links[0] = health.Link{Peer: 2, Error: "no", Reason: "wrong_version"}
@@ -154,9 +150,6 @@ func TestStatusMayStopOne(t *testing.T) {
 		{1, StateOK, "no failure is tolerated", func(members, nodes, *inspection) {}},
 		{2, StateOK, "no failure is tolerated", func(members, nodes, *inspection) {}},
 		{3, StateAttention, "a quorum needs all 3 members", func(m members, _ nodes, _ *inspection) { m[0].Status.Needed = 3 }},
-		{3, StateAttention, "it is 3 only on node 3", func(m members, _ nodes, _ *inspection) {
-			m[0].Status.Needed, m[2].Status.Needed = 2, 3
-		}},
 		{3, StateAttention, "the node whose setting differs", func(m members, n nodes, _ *inspection) {
 			m[2].Status.Needed, n[2].report.Links[0] = 3, health.Link{Peer: 1, Error: "no", Reason: "wrong_settings"}
 		}},
@@ -172,10 +165,11 @@ func TestStatusMayStopOne(t *testing.T) {
 			n[1].report.Links = n[1].report.Links[:1]
 		}},
 		{3, StateAttention, "node 3 cannot reach node 2: the receiving node gets no data", func(_ members, n nodes, _ *inspection) {
-			n[2].report, n[1].report.Links[1].Inbound = nil, false
+			n[1].report.Links[1].Inbound = false
 		}},
-		{3, StateOK, "NOT CHECKED\n  the readiness and the loaded certificates of nodes 2, 3, because of an older build\n" +
-			"  the links between nodes 2, 3", func(_ members, n nodes, _ *inspection) { n[1].report, n[2].report = nil, nil }},
+		{3, StateAttention, "node 2 runs the older build: upgrade", func(m members, _ nodes, _ *inspection) {
+			m[1].Err = admin.ErrOldRelease
+		}},
 		{3, StateAttention, "node 2 could not be checked", func(_ members, n nodes, _ *inspection) {
 			n[1].report, n[1].err = nil, errors.New("no")
 		}},
@@ -322,14 +316,14 @@ func pollUntil(t *testing.T, c admin.Nodes, want string) *Status {
 func TestStatusShowsVersions(t *testing.T) {
 	t.Parallel()
 	s := healthyAnswers(3, func(m []admin.Replica, _ []*inspected, _ *inspection) {
-		for i := range m[:2] { // the third node runs a build that reports no level
+		for i := range m {
 			st := &m[i].Status
 			st.Level, st.LevelSupported, st.StateMachineVersion, st.StateMachineVersionSupported = 1, 2, 3, 4
 			st.HoldUpgrade = i == 1
 		}
 	})
 	const line = "level 1 (supports 2), state machine version 3 (supports 4)"
-	if want := "\n\n  node 1: " + line + "\n  node 2: " + line + ", holds the upgrade back\n"; s.State != StateOK ||
+	if want := "\n\n  node 1, 3: " + line + "\n  node 2: " + line + ", holds the upgrade back\n"; s.State != StateOK ||
 		!strings.HasSuffix(s.Text(), want) {
 		t.Error(s.Text())
 	}

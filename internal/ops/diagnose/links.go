@@ -7,7 +7,6 @@ import (
 
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -25,7 +24,7 @@ func (s *Status) linkFindings() (all []Finding) {
 			var problems []string
 			for _, pair := range [][2]*Member{{a, b}, {b, a}} {
 				from, to := pair[0], pair[1]
-				if _, known := from.link(to.Node); !known && from.report != nil && from.mayLackMembers() {
+				if _, known := from.link(to.Node); !known && from.mayLackMembers() {
 					continue
 				}
 				l := linkBetween(from, to)
@@ -50,11 +49,11 @@ func (s *Status) linkFindings() (all []Finding) {
 }
 
 // linkBetween returns the state of the connection from one node to another. The connection counts as working only if
-// both nodes report that it works. A node whose build has no health report is not consulted.
+// both nodes report that it works.
 func linkBetween(from, to *Member) health.Link {
 	out, known := from.link(to.Node)
 	switch in, told := to.link(from.Node); {
-	case from.report != nil && !known:
+	case !known:
 		out.Error = "it does not know that node yet"
 	case out.Error == "" && told && !in.Inbound:
 		out.Error = "the receiving node gets no data from it"
@@ -74,13 +73,6 @@ func refusedFor(l health.Link, reasons ...transport.Reject) bool {
 	return slices.ContainsFunc(reasons, func(r transport.Reject) bool { return r.String() == l.Reason })
 }
 
-// missesRollback reports whether peer refuses m as an older copy, and m does not know that peer. With a build up to v0.6.0
-// on either side, m never learns of the refusal.
-func missesRollback(m, peer *Member) bool {
-	_, known := m.link(peer.Node)
-	return !known && refusedFor(linkBetween(peer, m), transport.RejectForgotten)
-}
-
 // linkRemedy returns the node to repair and the advice, for the broken link l between two nodes.
 func (s *Status) linkRemedy(from, to *Member, l health.Link) (wire.NodeID, string) {
 	is := func(reasons ...transport.Reject) bool { return refusedFor(l, reasons...) }
@@ -89,9 +81,6 @@ func (s *Status) linkRemedy(from, to *Member, l health.Link) (wire.NodeID, strin
 		behind = to
 	}
 	switch {
-	case missesRollback(from, to) && s.situation(from.Node).CanRecover():
-		return from.Node, fmt.Sprintf("start node %d on its latest data directory. If that is lost and the node does not "+
-			"begin to recover within a minute, restart it once with --rejoin", from.Node)
 	case is(transport.RejectForgotten) && s.situation(behind.Node).CanRecover():
 		return behind.Node, "start all members and leave them running: a node that has lost its data recovers from the others"
 	case is(transport.RejectForgotten):
@@ -184,20 +173,3 @@ func (m *Member) mismatches() (n int) {
 // waits reports whether the node must hear from its peers before it starts, because its data directory is empty or a
 // copy.
 func (m *Member) waits() bool { return m.report != nil && m.report.Waits != "" }
-
-// uncheckedNodes says what could not be checked on nodes whose build has no health report.
-func (s *Status) uncheckedNodes() (all []string) {
-	var older []wire.NodeID
-	for _, m := range s.inspectedNodes() {
-		if m.report == nil {
-			older = append(older, m.Node)
-		}
-	}
-	if len(older) > 0 {
-		all = append(all, "the readiness and the loaded certificates of "+admin.NodeList(older)+", because of an older build")
-	}
-	if len(older) > 1 {
-		all = append(all, "the links between "+admin.NodeList(older)+", because of an older build")
-	}
-	return all
-}

@@ -20,7 +20,7 @@ func (s *Status) situation(id wire.NodeID) remedy.Situation {
 		if !m.Answers || m.foreign {
 			continue
 		}
-		// Older builds show small quorums only while they recover. A higher number is from an earlier configuration.
+		// A node that recovers shows small quorums only here. A higher number is from an earlier configuration.
 		at.NeedsAll = at.NeedsAll || m.Status.HealQuorum == len(s.Members)
 		if m.report != nil {
 			at.Changed = at.Changed || m.report.Changed
@@ -56,6 +56,9 @@ func upgradeRemedy(id wire.NodeID) string {
 
 // downRemedy returns advice for a node that does not answer.
 func (s *Status) downRemedy(m *Member) string {
+	if m.outdated {
+		return upgradeRemedy(m.Node)
+	}
 	if m.refuses {
 		return "the node is running but refuses this connection"
 	}

@@ -120,8 +120,8 @@ func (s *Status) stateHolders() (n int) {
 }
 
 // uncomparedFindings returns a finding for each node whose state could not be compared with any other node's, unless
-// one of the known findings already explains why. An older build or a state machine without a hash is not a problem, so
-// those causes go to s.Unchecked instead.
+// one of the known findings already explains why. A state machine without a hash, or with a slow one, is not a problem,
+// so those causes go to s.Unchecked instead.
 func (s *Status) uncomparedFindings(known []Finding) (all []Finding) {
 	nodes := slices.DeleteFunc(s.inspectedNodes(), func(m Member) bool { return m.auxiliary })
 	if len(nodes) < 2 || s.Leader == 0 { // without a leader, no node can catch up
@@ -133,11 +133,10 @@ func (s *Status) uncomparedFindings(known []Finding) (all []Finding) {
 			groups[id] = append(groups[id], wire.GroupID(i+1))
 		}
 	}
-	older := slices.ContainsFunc(nodes, func(m Member) bool { return m.report == nil })
-	var noHash, noSlot, slow []wire.NodeID
+	var noHash, slow []wire.NodeID
 	for _, m := range nodes {
 		hashless := slices.ContainsFunc(s.seen.states, func(c health.Comparison) bool { return !c.Has(m.Node) })
-		large := m.report != nil && slices.ContainsFunc(m.report.Groups, func(g health.Group) bool { return g.Large })
+		large := slices.ContainsFunc(m.report.Groups, func(g health.Group) bool { return g.Large })
 		switch {
 		case concerns(known, m.Node), !hashless && groups[m.Node] == nil:
 		case large:
@@ -145,8 +144,6 @@ func (s *Status) uncomparedFindings(known []Finding) (all []Finding) {
 			s.unsettled = true
 		case hashless:
 			noHash = append(noHash, m.Node)
-		case older:
-			noSlot, s.unsettled = append(noSlot, m.Node), true
 		default:
 			all = append(all, Finding{m.Node, fmt.Sprintf("node %d has not reached the same slot as the others, so %s "+
 				"not checked for divergence", m.Node, admin.GroupList(groups[m.Node])),
@@ -155,15 +152,11 @@ func (s *Status) uncomparedFindings(known []Finding) (all []Finding) {
 	}
 	if noHash != nil {
 		s.Unchecked = append(s.Unchecked, "the state of "+admin.NodeList(noHash)+", because it reports no hash in some group: "+
-			"without an engine.Hasher, the hash starts with the first command at level 2")
+			"without an engine.Hasher, the hash starts with the first command")
 	}
 	if slow != nil {
 		s.Unchecked = append(s.Unchecked, "the state of "+admin.NodeList(slow)+", because it takes too long to hash: the "+
 			"nodes finish the comparison by themselves, and stop serving if they differ")
-	}
-	if noSlot != nil {
-		s.Unchecked = append(s.Unchecked, "the state of "+admin.NodeList(noSlot)+", because an older build can be compared "+
-			"only while the cluster is idle")
 	}
 	return all
 }

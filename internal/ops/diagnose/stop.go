@@ -103,10 +103,7 @@ func (s *Status) isAbsent(id wire.NodeID) bool {
 
 // whyNoQuorum returns why some group would lack a quorum without node m, or "" if every group keeps one.
 func (s *Status) whyNoQuorum(m *Member) string {
-	quorums, complete := s.quorums()
-	if !complete {
-		return "a membership change is in progress, and older builds do not report its quorums"
-	}
+	quorums := s.quorums()
 	for _, q := range quorums {
 		if !slices.Contains(q.Voters, m.Node) {
 			continue
@@ -128,31 +125,23 @@ func (s *Status) whyNoQuorum(m *Member) string {
 	return ""
 }
 
-// quorums returns every configuration that a group has or is changing to, and whether the nodes have reported all of them.
-func (s *Status) quorums() (all health.Quorums, complete bool) {
+// quorums returns every configuration that a group has or is changing to.
+func (s *Status) quorums() (all health.Quorums) {
 	surveyed := health.Quorum{Needed: s.needed()}
 	for _, m := range s.Members {
 		surveyed.Voters = append(surveyed.Voters, m.Node)
 	}
 	all.Add(surveyed)
-	unfinished := s.Groups != nil && len(s.Groups.Unfinished) > 0
-	complete = true
 	for _, m := range s.inspectedNodes() {
 		leads := m.Node == s.Leader || m.Leads > 0
-		switch {
-		case !leads && s.whyUnable(&m) != "": // its configurations may be long outdated
-		case m.report == nil:
-			complete = complete && !unfinished
-		case m.report.Quorums == nil:
-			changing := slices.ContainsFunc(m.report.Groups, func(g health.Group) bool { return g.Changing })
-			complete = complete && !unfinished && !changing
-		default:
-			for _, q := range m.report.Quorums {
-				all.Add(q)
-			}
+		if !leads && s.whyUnable(&m) != "" { // its configurations may be long outdated
+			continue
+		}
+		for _, q := range m.report.Quorums {
+			all.Add(q)
 		}
 	}
-	return all, complete
+	return all
 }
 
 // ableVoters returns the voters, other than the one to be stopped, that a quorum can rely on. It says why it omits the rest.
@@ -189,7 +178,7 @@ func (s *Status) whyUnable(m *Member) string {
 		return "has a state machine that hangs"
 	case m.report != nil && m.report.NotReady != "":
 		return "is not ready: " + m.report.NotReady
-	case m.lags(), m.report == nil && m.Status.Leader == 0:
+	case m.lags():
 		return "has not caught up"
 	}
 	return ""

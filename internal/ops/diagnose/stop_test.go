@@ -27,16 +27,11 @@ func TestCheckStop(t *testing.T) {
 		{2, nil, []wire.NodeID{1, 2}},
 		{2, []wire.NodeID{2}, nil}, // it may only be cut off from this machine
 	} {
-		found := &admin.Found{}
-		for id := wire.NodeID(1); id <= x.size; id++ {
-			m := admin.Replica{Node: id, Status: engine.Status{Node: id, Role: "follower", Leader: 1, Mode: "multi"}}
-			if slices.Contains(x.down, id) {
-				m.Err = errors.New("no answer")
+		s := healthyAnswers(int(x.size), func(m []admin.Replica, _ []*inspected, _ *inspection) {
+			for _, id := range x.down {
+				m[id-1].Err = errors.New("no answer")
 			}
-			found.Members = append(found.Members, m)
-		}
-		found.Members[0].Status.Role = "leader"
-		s := diagnose(found, nil, 7, "")
+		})
 		for id := wire.NodeID(1); id <= x.size+1; id++ {
 			if err := s.CheckStop(id); (err == nil) != slices.Contains(x.may, id) {
 				t.Errorf("%+v, node %d: %v", x, id, err)
@@ -110,9 +105,8 @@ func TestCheckStopAsksOnlyItsQuestion(t *testing.T) {
 		"removal in progress": {3, "3", func(a stopAnswers) {
 			a.n[0].report.Quorums.Add(health.Quorum{Voters: []wire.NodeID{1, 2}, Needed: 2})
 		}},
-		"change on an older build": {3, "", func(a stopAnswers) { a.n[0].report.Groups[0].Changing = true }},
-		"bad renewal":              {3, "13", func(a stopAnswers) { a.m[1].Status.Certificate = &engine.CertificateStatus{Refused: "why"} }},
-		"unsaved store":            {3, "13", func(a stopAnswers) { a.n[1].report.Unsaved = true }},
+		"bad renewal":   {3, "13", func(a stopAnswers) { a.m[1].Status.Certificate = &engine.CertificateStatus{Refused: "why"} }},
+		"unsaved store": {3, "13", func(a stopAnswers) { a.n[1].report.Unsaved = true }},
 	} {
 		s := healthyAnswers(x.size, func(m []admin.Replica, n []*inspected, _ *inspection) { x.change(stopAnswers{m, n}) })
 		for _, m := range s.Members {

@@ -96,7 +96,7 @@ func (s *Status) levelsText() (text string) {
 	var lines []string
 	nodes := map[string][]string{}
 	for _, m := range s.all() {
-		if !m.Answers || m.Status.LevelSupported == 0 { // older builds report no level
+		if !m.Answers {
 			continue
 		}
 		st := m.Status
@@ -122,7 +122,7 @@ func (s *Status) levelsText() (text string) {
 	return text
 }
 
-// cells returns the member's table row. A value that an older build does not report is shown as a dash.
+// cells returns the member's table row. A value that the node does not report is shown as a dash.
 func (m *Member) cells() []string {
 	id := fmt.Sprint(m.Node)
 	if !m.Answers {

@@ -178,7 +178,7 @@ func (s *Start) settingsOf(ctx context.Context, survey *admin.Survey) (values, e
 	return merged, nil
 }
 
-// reported returns a node's settings. A build up to v0.6.0 reveals only two.
+// reported returns a node's settings.
 func reported(ctx context.Context, c *admin.Conn) (values, error) {
 	if !c.KnowsMembers() {
 		return nil, errors.New("it has no data")
@@ -195,13 +195,10 @@ func reported(ctx context.Context, c *admin.Conn) (values, error) {
 	return v, nil
 }
 
-// healthOf returns a node's health report, which is zero if its build has none.
+// healthOf returns a node's health report.
 func healthOf(ctx context.Context, c *admin.Conn) (r health.Report, err error) {
 	ctx, cancel := await.WithIdleTimeout(ctx, reportTimeout)
 	defer cancel()
 	err = c.Ask(ctx, 1, health.Op, &r)
-	if errors.Is(err, client.ErrInvalid) {
-		return r, nil
-	}
 	return r, err
 }

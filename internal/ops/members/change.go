@@ -190,13 +190,13 @@ func (s *groupsChange) change(ctx context.Context, g wire.GroupID) (*reconfig.Li
 	case err != nil:
 	case !r.Unchanged:
 		s.changed.Store(true)
-	case (s.groups > 1 || s.c.Ensure) && (s.couldBeEarlier(r.Listing) || s.c.Ensure && r.Listing.Highest == 0):
+	case (s.groups > 1 || s.c.Ensure) && s.couldBeEarlier(r.Listing):
 		s.earlier.Store(true)
 	}
 	if err == nil {
 		s.done.Add(1)
 	}
-	return r.Listing, s.c.explainOlderLeader(err)
+	return r.Listing, err
 }
 
 // progress says what the change of group g is waiting for. l is nil if no node answers.
@@ -208,8 +208,8 @@ func (s *groupsChange) progress(ctx context.Context, g wire.GroupID, l *reconfig
 	switch {
 	case l == nil || l.Leader != l.Node:
 		return text + "waiting for a leader"
-	case l.Changing != nil && *l.Changing != "" && *l.Changing != s.c.change:
-		return text + "waiting for an earlier change: " + *l.Changing
+	case l.Changing != "" && l.Changing != s.c.change:
+		return text + "waiting for an earlier change: " + l.Changing
 	case id == 0:
 		return text + fmt.Sprintf("waiting for node %d, the leader", l.Node)
 	}
@@ -286,17 +286,4 @@ func (c *Cluster) checkAddress(ctx context.Context, m wire.Member) error {
 		return fmt.Errorf("node %d answers at %s, not node %d: check the address", n.Node, m.Addr, m.Node)
 	}
 	return nil
-}
-
-// explainOlderLeader adds upgrade advice to err if the leader rejected the operation because its build is too old to
-// know it.
-func (c *Cluster) explainOlderLeader(err error) error {
-	switch {
-	case err == nil || !strings.Contains(err.Error(), ": need add ID=HOST:PORT"):
-	case strings.HasPrefix(c.change, "move "):
-		return fmt.Errorf("%w: the leader's build cannot change addresses: upgrade it first", err)
-	case strings.HasPrefix(c.change, "promote "), strings.HasSuffix(c.change, ReplicaSuffix):
-		return fmt.Errorf("%w: the leader's build does not support read replicas: upgrade it first", err)
-	}
-	return err
 }
