@@ -22,7 +22,6 @@ groups:
         annotations:
           summary: All nodes {{ with $labels.cluster }}of cluster {{ . }} {{ end }}are unreachable
           description: Start the nodes, or find out why Prometheus cannot reach them.
-      # Older builds do not report how many nodes to expect, so the rule uses the last hour's highest count.
       - alert: PaxbenchNodesMissing
         expr: |
           count by (job, namespace, cluster) (
@@ -31,8 +30,6 @@ groups:
           ) < (
             1 + max by (job, namespace, cluster) (
               paxbench_peers_expected unless on (job, namespace, cluster, node) paxbench_groups_removed > 0)
-            or max_over_time(
-              count by (job, namespace, cluster) (group by (job, namespace, cluster, node) (paxbench_ready))[1h:1m])
           )
         for: 2m
         labels: {severity: warning}

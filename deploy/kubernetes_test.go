@@ -76,7 +76,7 @@ func TestSettingsThatNoRunCovers(t *testing.T) {
 }
 
 // kubectl stands in for a cluster in which node 4 has replaced node 2. The pod $broken is unhealthy until it is deleted,
-// and a deleted pod until the next sleep. With $old, the image lacks --may-stop.
+// and a deleted pod until the next sleep.
 const kubectl = `
 sleep() { starting=; [ $((sleeps += 1)) -lt 9 ]; }
 node() { echo ${1#paxbench-} | tr 2 4; }
@@ -86,8 +86,7 @@ kubectl() {
   "get pod "*) echo Running true ;;
   "get configmap "*) echo "node: $(node ${5//[^0-9]})" ;;
   "exec $broken "*) false ;;
-  exec*--may-stop*) [ -z "$old" ] && [[ -z $broken$starting || $(node $broken$starting) == "${!#}" ]] ;;
-  exec*) [ -z "$broken$starting" ] ;;
+  exec*--may-stop*) [[ -z $broken$starting || $(node $broken$starting) == "${!#}" ]] ;;
   "delete pod "*) [[ -z $starting && ${broken:-$3} == "$3" ]] || exit; printf %s ${3#paxbench-}; broken= starting=$3 ;;
   *) exit 64 ;;
   esac
@@ -100,10 +99,9 @@ func TestKubernetesRestartLoop(t *testing.T) {
 	loop := codeBlock(t, "deploy.md", "**Updates.**", "sh")
 	for cluster, order := range map[string]string{
 		"":                                       "132",
-		"old=1":                                  "132",
 		"broken=paxbench-2 state='Running true'": "213",
-		"broken=paxbench-2 state='Running false' old=1": "213",
-		"broken=paxbench-3 state=Pending old=1":         "321",
+		"broken=paxbench-2 state='Running false'": "213",
+		"broken=paxbench-3 state=Pending":         "321",
 	} {
 		out, err := exec.Command("bash", "-c", cluster+kubectl+loop).CombinedOutput()
 		if err != nil || string(out) != order {

@@ -45,7 +45,6 @@ func TestDeployedAlertsSeeMissingPods(t *testing.T) {
 		{"only the neighbours have leaders", 3, 2, true, "PaxbenchNoLeader"},
 		{"only the neighbours have all pods", 2, 2, true, "PaxbenchNodesMissing"},
 		{"one pod is gone", 2, 2, false, "PaxbenchNodesMissing"},
-		{"one pod of an older build is gone", 2, 0, false, "PaxbenchNodesMissing"},
 		{"all pods are gone", 0, 2, false, "PaxbenchAllDown"},
 		{"only the neighbours are left", 0, 2, true, "PaxbenchAllDown"},
 	} {
@@ -59,9 +58,8 @@ func TestDeployedAlertsSeeMissingPods(t *testing.T) {
 				cluster, node, values)
 		}
 		for node := 1; node <= 3; node++ {
-			if series("ready", 7, node, 1, 1); x.expected > 0 {
-				series("peers_expected", 7, node, 2, x.expected)
-			}
+			series("ready", 7, node, 1, 1)
+			series("peers_expected", 7, node, 2, x.expected)
 		}
 		if x.alert == "PaxbenchReplicasDiverged" {
 			series("divergent_replicas", 7, 1, 0, 1)
