@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"bytes"
 	"encoding/xml"
 	"errors"
 	"io"
@@ -21,8 +22,14 @@ import (
 func TestReportScenarios(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	run := &result.Result{SchemaVersion: result.SchemaVersion, Safety: result.Safety{Verdict: result.OK},
-		Validity: result.Validity{Verdict: result.Valid}, Throughput: result.Throughput{Ops: 100, OpsPerSec: 100}}
+	text, err := os.ReadFile("../result/testdata/faulty.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	run, err := result.Decode(bytes.NewReader(text))
+	if err != nil {
+		t.Fatal(err)
+	}
 	call := func(args ...string) (code int, stdout, stderr string) {
 		var out, errs strings.Builder
 		code = execute(&app{App: &cli.App{Out: &out, Err: &errs}}, args)

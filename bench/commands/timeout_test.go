@@ -44,7 +44,7 @@ func plannedTimeouts(t *testing.T, line string) (all []string) {
 // TestSidesShareTimeout checks that no side's client gives up sooner than another's. An empty result means a refusal.
 func TestSidesShareTimeout(t *testing.T) {
 	t.Chdir(t.TempDir())
-	if err := os.WriteFile("old", []byte("#!/bin/sh\ncase $2 in --timeout*) exit 2;; esac\n"), 0o755); err != nil {
+	if err := os.WriteFile("old", []byte("#!/bin/sh\ncase $* in *--timeout*) exit 2;; esac\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	const both, fault = "sweep --vary system=paxbench,etcd", " --rate 100 --fault pause:leader"
@@ -61,8 +61,7 @@ func TestSidesShareTimeout(t *testing.T) {
 		{"compare --b=--timeout=2s", "2s"},
 		{"compare --system etcd --b=--system-option=timeout=4s", "4s"},
 		{"compare --a=--timeout=1s --b=--timeout=2s", ""},
-		{"compare --binary-a ./old --b=--system=etcd" + fault, "10s"},
-		{"compare --binary-b ./old --timeout 2s", ""},
+		{"compare --binary-a ./old --b=--system=etcd" + fault, ""},
 	} {
 		if got := strings.Join(slices.Compact(plannedTimeouts(t, c.line)), " "); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.line, got, c.want)

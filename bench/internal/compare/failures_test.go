@@ -144,16 +144,14 @@ func TestLiveGates(t *testing.T) {
 func TestLiveFailures(t *testing.T) {
 	session := func(invalid string) fixedSession {
 		return fixedSession{slice: bench.Slice{Ops: 990, OpsPerSec: 4000, P50: 1, P99: 2, Cost: result.Cost{CPU: 3},
-			Invalid: invalid}}
-	}
-	failed := func(n int) fixedSession {
-		return session(fmt.Sprintf("%d operations failed or have an unknown outcome", n))
+			Invalid: invalid, Code: reason.Read("", invalid).Code}}
 	}
 	coded := func(code reason.Code, failed uint64) fixedSession {
 		s := session(late) // the code decides, whatever the words
 		s.slice.Code, s.slice.Failed = code, failed
 		return s
 	}
+	failed := func(n uint64) fixedSession { return coded(reason.OperationsFailed, n) }
 	for _, c := range []struct {
 		sides         [2]fixedSession
 		verdict, says string
@@ -161,7 +159,6 @@ func TestLiveFailures(t *testing.T) {
 		{[2]fixedSession{session(""), session(behind)}, Regression, "and A in 0 of"},
 		{[2]fixedSession{session(late), failed(10)}, Regression, "1% of B's"},
 		{[2]fixedSession{session(""), coded(reason.Backlog, 0)}, Regression, "and A in 0 of"},
-		{[2]fixedSession{failed(1), coded(reason.OperationsFailed, 10)}, Regression, "1% of B's"},
 		{[2]fixedSession{failed(1), failed(10)}, Regression, "1% of B's"},
 		{[2]fixedSession{session(""), {err: crashError{errors.New("signal: killed")}}}, Regression, "signal: killed"},
 		{[2]fixedSession{session(behind), session("")}, Inconclusive, behind},
@@ -182,7 +179,7 @@ func TestLiveFailures(t *testing.T) {
 // so, and the other side's are all disturbed. A side that was asked for a lower rate is not behind.
 func TestBehindInSlices(t *testing.T) {
 	for rates, want := range map[[2]float64]string{{4000, 4000}: Regression, {4000, 2800}: Inconclusive} {
-		sides := [2]fixedSession{{slice: bench.Slice{OpsPerSec: 4000, Invalid: late}},
+		sides := [2]fixedSession{{slice: bench.Slice{OpsPerSec: 4000, Invalid: late, Code: reason.GeneratorLate}},
 			{slice: bench.Slice{OpsPerSec: 2800}}}
 		r, err := Run(t.Context(), Config{Options: DefaultOptions(), Rounds: 6, Slices: 3, Rates: rates,
 			Live: func(_ context.Context, side int, _ uint64) (Session, error) { return sides[side], nil }})
@@ -200,6 +197,7 @@ func TestRareFailuresInSlices(t *testing.T) {
 				s := bench.Slice{Ops: 990, OpsPerSec: 4000, P50: 1, P99: 2, Cost: result.Cost{CPU: 3}}
 				if side == 1 && seed < 2 {
 					s.Invalid = invalid
+					s.Code = reason.Read("", invalid).Code
 				}
 				return fixedSession{slice: s}, nil
 			}})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench"
+	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 )
 
@@ -57,7 +58,9 @@ func (c *liveCluster) Slice() (bench.Slice, error) {
 	s := bench.Slice{Ops: 1000, OpsPerSec: 1e5 * speed, P50: int64(1e6 / speed), P99: int64(5e6 / speed),
 		Cost: result.Cost{CPU: 2000 / speed, WALBytes: 84}}
 	if m.invalid[m.slices] {
-		s.Invalid, s.OpsPerSec = "for a test", 1
+		s.Invalid = "for a test"
+		s.Code = reason.Other
+		s.OpsPerSec = 1
 	}
 	return s, nil
 }
