@@ -344,7 +344,7 @@ func (c *memberCluster) audit(l *ledger, ids ...wire.NodeID) {
 	for _, id := range ids {
 		nodes.Addrs = append(nodes.Addrs, c.addrs[id])
 	}
-	if _, err := nodes.Converged(ctx); err != nil {
+	if _, err := nodes.ConvergedGroups(ctx); err != nil {
 		c.t.Fatal(err)
 	}
 	for _, addr := range nodes.Addrs {

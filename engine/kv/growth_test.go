@@ -89,7 +89,7 @@ func TestPrefixDeletionPurgesAtStrictCeiling(t *testing.T) {
 	}
 }
 
-// Locks over HTTP and of older clients are conditional writes. They must pass a ceiling, but not without bound, nor at the
+// Locks over HTTP are conditional writes. They must pass a ceiling, but not without bound, nor at the
 // cost of the locks that have a queue. Below level 5, a member may run v0.7.0, which refuses them.
 func TestPlainLocksPassCeiling(t *testing.T) {
 	s := newLockStores(t)

@@ -90,15 +90,8 @@ func (n Nodes) Statuses(ctx context.Context) (all []engine.Status, errs []error)
 // ErrApart reports that the replicas did not converge in time, because new slots kept arriving or a replica lagged.
 var ErrApart = errors.New("cluster: the replicas have not converged on the same slot")
 
-// Converged waits until there is a leader and, in two consecutive polls, every non-auxiliary node has applied the same
-// final slot. It returns the statuses of those nodes. An error names the node that lags. With several groups, Converged
-// waits for all of them and returns the statuses for group 1.
-func (n Nodes) Converged(ctx context.Context) ([]engine.Status, error) {
-	all, err := n.ConvergedGroups(ctx)
-	return all[0], err
-}
-
-// ConvergedGroups is like Converged but returns the statuses for every group, in group order.
+// ConvergedGroups waits until each group has a leader and, in two consecutive polls, every non-auxiliary node has applied
+// the same final slot. It returns the statuses of those nodes, in group order. An error names the node that lags.
 func (n Nodes) ConvergedGroups(ctx context.Context) ([][]engine.Status, error) {
 	all := make([][]engine.Status, max(n.Groups, 1))
 	still := make([]bool, len(all)) // whether the group's replicas were equal in the previous poll

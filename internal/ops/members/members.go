@@ -81,7 +81,8 @@ func retry(ctx context.Context, err error, why *error) bool {
 	if ctx.Err() == nil || *why == nil {
 		*why = err
 	}
-	return !errors.Is(err, admin.ErrSeveralClusters) && await.Sleep(ctx, retryInterval) == nil
+	final := errors.Is(err, admin.ErrSeveralClusters) || errors.Is(err, admin.ErrOldRelease)
+	return !final && await.Sleep(ctx, retryInterval) == nil
 }
 
 // List returns the members according to the leader, or to another node if none leads, and says which of them answer.
