@@ -114,7 +114,7 @@ var modules = map[string][]string{
 	"github.com/anishathalye/porcupine":       {"internal/linearizability"},
 	"github.com/cockroachdb/pebble":           {"engine/kv/diskkv"},
 	"github.com/hashicorp/yamux":              {"bench"},
-	"github.com/klauspost/compress":           {"wire", "batching", "engine/snapshot", "engine/history"},
+	"github.com/klauspost/compress":           {"wire", "batching", "engine/snapshot", "engine/history", "engine/internal/test/released"},
 	"github.com/prometheus/client_golang":     {"engine/prom", "internal/ops", "cmd"},
 	"github.com/prometheus/procfs":            {"bench"},
 	"github.com/spf13":                        {"cmd", "internal/cli", "internal/ops", "bench/commands"},
