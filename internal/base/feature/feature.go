@@ -24,11 +24,10 @@ const (
 
 // Level 3, released in v0.6.0.
 const (
-	OwnKinds     = 3 // every directive has a kind of its own, which this build always writes
-	ResultDigest = 3 // a backup's digest has the hash of the results, if the state machine has no hash
-	LockQueues   = 3 // kv: waiters for a lock form a queue
-	ReceiptSkew  = 3 // kv: a receipt from the future does not block its list
-	ValueFiles   = 3 // kv: a store on disk keeps long values in files of their own
+	OwnKinds    = 3 // every directive has a kind of its own, which this build always writes
+	LockQueues  = 3 // kv: waiters for a lock form a queue
+	ReceiptSkew = 3 // kv: a receipt from the future does not block its list
+	ValueFiles  = 3 // kv: a store on disk keeps long values in files of their own
 )
 
 // Level 4, released in v0.7.0.
