@@ -112,9 +112,9 @@ test: ## all tests but the long ones, unless their result is cached (TESTFLAGS=-
 quick: ## what to run while working, under a minute: skips the slow tests and most that start processes
 	$(call gotest,-p 5 -short $(SLOWEST) ./...)
 
-# The tests that use internal/test/testlong, and their packages. cmd/paxbench takes the longest, so it starts first.
-LONG_FILES = $(shell grep -rlE --include='*_test.go' 'testlong\.(Only|Enabled)' .)
-LONG_TESTS = $(shell awk -F '[ ()]' '/^func /{name=$$2} /testlong\.(Only|Enabled)/{print name}' $(LONG_FILES) | paste -sd '|' -)
+# The tests that call testutil.Long or LongEnabled, and their packages. cmd/paxbench takes the longest, so it starts first.
+LONG_FILES = $(shell grep -rlE --include='*_test.go' 'testutil\.Long' .)
+LONG_TESTS = $(shell awk -F '[ ()]' '/^func /{name=$$2} /testutil\.Long/{print name}' $(LONG_FILES) | paste -sd '|' -)
 LONG_PACKAGES = $(filter $(shell $(GO) list $(or $(PACKAGES),./...)),$(shell $(GO) list ./cmd/paxbench $(sort $(dir $(LONG_FILES)))))
 
 long: export TEST_LONG := 1
@@ -123,7 +123,7 @@ long: ## the long tests: searches and sweeps at full size, costly cluster scenar
 	  $(or $(LONG_PACKAGES),$(error found no long test in '$(PACKAGES)'; name packages like ./engine)))
 
 # The tests of these packages run in one goroutine and without a clock, so repeating them shows nothing new.
-SEQUENTIAL := /engine/(paxos|sim)(/|$$)
+SEQUENTIAL := /(engine/(paxos|sim)|explore|conform|lease)(/|$$)
 
 stress: ## repeat the tests that use goroutines or processes beside a CPU hog, and print their failure rates (COUNT=10, PACKAGES=./engine/..., RUN=regexp, TEST_LONG=1)
 	$(call gotest,-p 4 -parallel 4 -count $(COUNT) -timeout $(COUNT)0m -run '$(value RUN)' \
@@ -231,7 +231,7 @@ search: ## random inputs to the core alone, in all modes, with new seeds for FOR
 mutants: ## 100 random one-line mistakes, and the test that notices each; an hour or two (SEED=n, ONLY=regexp of file:line)
 	ulimit -d 6000000 || true; $(GO) test -count 1 -timeout 0 -v ./internal/test/mutate -args -seed $(or $(SEED),1) -only '$(ONLY)' \
 	  -draw engine/paxos=40,engine/internal/replica=20,engine/internal/apply=20,engine/internal/commit=10,engine/internal/forward=10 \
-	  -then 'engine/sim engine/sim/explore engine engine/internal/test/... engine/enginetest engine/kv/... engine/client'
+	  -then 'engine/sim internal/explore engine engine/internal/test/... engine/enginetest engine/kv/... engine/client'
 
 clauses: ## each clause of each && and || dropped in turn (PACKAGES='engine/paxos engine/wal', THEN=more packages to test, ONLY=regexp of file:line, BUDGET=2s of tests for each)
 	ulimit -d 6000000 || true; $(GO) test -count 1 -timeout 0 -v ./internal/test/mutate -args -only '$(ONLY)' \
@@ -243,11 +243,11 @@ survivors: ## like clauses, and then each survivor runs in the simulator (PACKAG
 	  -schedules $(or $(SCHEDULES),500) -seed $(or $(SEED),1) -limit $(or $(LIMIT),0)
 
 # The files that decide who may vote and what is discarded.
-RECOVERY := paxos/(doubts|incarnation|recovery_.*|startup|torn_tail|vote_recovery)|doubt/doubt|admission/votes
+RECOVERY := paxos/(doubts|incarnation|recovery_.*|startup|torn_tail|vote_recovery)|remedy/doubt|admission/votes
 RECOVERY := $(RECOVERY)|identity/(copy|decide|empty|invitation|registry|starts|state|succession|voter)
-RECOVERY := $(RECOVERY)|recovery/(age|diverged|lastrun|load|open|peers|rebuild|rejoin|store|unattended|verdict)
-RECOVERY := $(RECOVERY)|wal/(rejoin|suspect|unfinished)|transient/access
-RECOVERY_PACKAGES := engine/paxos engine/wal internal/base/doubt $(addprefix engine/internal/,admission identity recovery transient)
+RECOVERY := $(RECOVERY)|datadir/(age|diverged|lastrun|load|open|peers|rebuild|rejoin|store|unattended|verdict)
+RECOVERY := $(RECOVERY)|wal/(rejoin|suspect|unfinished)|fileutil/access
+RECOVERY_PACKAGES := engine/paxos engine/wal internal/remedy internal/fileutil $(addprefix engine/internal/,admission identity datadir)
 
 recovery-mutants: ## like clauses, for each condition, bound and loop of recovery (PACKAGES=engine/paxos for one, THEN, ONLY, BUDGET)
 	ulimit -d 6000000 || true; $(GO) test -count 1 -timeout 0 -v ./internal/test/mutate -args -only '$(ONLY)' \
@@ -261,7 +261,7 @@ explore: ## every state of the core in the large scopes, or the first STATES=100
 	  $(if $(filter $s,$(BOUNDED)),--explore-states $(STATES)) $(SIMFLAGS);)
 
 model: ## check the model of recovery, with all its rules and without each; needs spin
-	engine/sim/explore/check-model
+	internal/explore/check-model
 
 bench: ## Go benchmarks of the library: throughput and allocations (BENCH=regexp, PACKAGES=./wire for some)
 	$(GO) test -run '^$$' -bench '$(BENCH)' $(BENCHFLAGS) $(or $(PACKAGES),./wire ./batching ./engine/...)

@@ -29,17 +29,18 @@ var floors = []floor{
 	{"bench", []string{"bench"}},
 	{"ops", in("internal", "ops", "cli", "faultdisk")},
 	{"extensions", append(in("engine", "kv", "typed", "prom", "workload", "history", "enginetest", "sim"),
-		"internal/linearizability")},
+		in("internal", "explore", "linearizability")...)},
 	{"engine", []string{"engine"}},
 	{"stages", []string{"engine/internal"}},
 	{"client", []string{"engine/client"}},
-	{"adminapi", []string{"internal/adminapi"}},
+	{"adminapi", in("internal", "adminapi", "offline")},
 	{"components", slices.Concat(
 		in("engine", "api", "paxos", "wal", "snapshot", "transport"),
-		in("engine/internal", "aligned", "clock", "job", "pacing", "pipe", "results", "transient", "unlink"))},
+		in("engine/internal", "job", "lease", "pacing", "results"))},
 	{"remedy", []string{"internal/remedy"}},
 	{"wire", []string{"wire", "batching"}},
-	{"base", in("internal", "base", "render")},
+	{"base", in("internal", "aligned", "await", "budget", "child", "clock", "feature", "fileutil", "hidden", "machine",
+		"netutil", "plant", "render", "setting", "units", "userfile")},
 }
 
 // stages orders the packages in engine/internal, in rows from the top down. A package may import only from later rows.
@@ -59,8 +60,8 @@ func stagesOf(module string, units []unit) stages {
 	return stages{
 		in("engine/internal", "inspect"),
 		duties,
-		in("engine/internal", "admission", "duty", "measure"),
-		in("engine/internal", "replica", "recovery"),
+		in("engine/internal", "admission", "duty"),
+		in("engine/internal", "replica", "datadir", "measure"),
 		in("engine/internal", "apply", "forward", "server"),
 		in("engine/internal", "commit", "request", "session", "snapshotter"),
 	}
@@ -81,12 +82,12 @@ var bans = []struct {
 	{in("bench/internal", "fault", "host", "runner"),
 		[]string{"engine", "internal/ops", "bench/cluster", "bench/internal/launch", "bench/internal/own"},
 		"the runner, the hosts and the faults serve every system"},
-	{[]string{"bench/system", "engine/paxos/conform"}, []string{"bench", "engine", "internal", "wire", "batching"},
+	{[]string{"bench/system"}, []string{"bench", "engine", "internal", "wire", "batching"},
 		"other projects implement its interfaces, and must not link ours"},
 	{[]string{"internal/test/testcluster"}, []string{"bench", "internal/ops"},
 		"engine/enginetest links it into users' tests"},
-	{in("engine", "kv", "typed", "prom", "workload", "history", "enginetest", "sim"), in("engine/internal", "inspect"),
-		"only tests may look inside a node"},
+	{in("engine", "kv", "typed", "prom", "workload", "history", "enginetest"), in("engine/internal", "inspect"),
+		"only tests and the simulator may look inside a node"},
 	{[]string{"examples"}, []string{"internal"},
 		"users copy the examples"},
 }
@@ -94,17 +95,17 @@ var bans = []struct {
 // pure maps each deterministic package to the only packages that it may import. If one used a clock, a goroutine, a lock,
 // I/O or randomness, a simulator run could not be replayed. Tests are exempt.
 var pure = map[string][]string{
-	"engine/paxos":            slices.Concat(pureImports, in("internal", "base/dial", "base/doubt", "base/feature", "base/hidden", "remedy")),
-	"internal/remedy":         slices.Concat(pureImports, []string{"internal/base/doubt", "internal/base/feature"}),
-	"internal/base/hidden":    pureImports,
-	"internal/base/dial":      pureImports,
-	"internal/base/doubt":     pureImports,
+	"engine/paxos":            slices.Concat(pureImports, in("internal", "feature", "hidden", "remedy"), []string{"engine/internal/lease"}),
+	"engine/internal/lease":   pureImports,
+	"internal/remedy":         slices.Concat(pureImports, []string{"internal/feature"}),
+	"internal/feature":        pureImports,
+	"internal/hidden":         pureImports,
 	"engine/internal/session": slices.Concat(pureImports, []string{"bufio", "container/list", "io", "engine/internal/results"}),
 }
 
 var pureImports = []string{
 	"bytes", "cmp", "encoding/binary", "errors", "fmt", "hash/crc32", "iter", "maps", "math", "math/bits", "slices", "sort",
-	"strconv", "strings", "unicode", "unicode/utf8", "wire", "wire/plant",
+	"strconv", "strings", "unicode", "unicode/utf8", "wire", "internal/plant",
 }
 
 // modules maps each third-party module to the directories that may import it. This keeps a program that embeds the engine
@@ -125,7 +126,7 @@ var modules = map[string][]string{
 	"golang.org/x/perf":                       {"bench"},
 	"golang.org/x/sync":                       {"internal/ops"},
 	"golang.org/x/sys":                        {"engine", "internal", "bench", "cmd"},
-	"golang.org/x/text":                       {"internal/base/bounded"},
+	"golang.org/x/text":                       {"internal/userfile"},
 	"k8s.io/api":                              {"deploy"}, // manifests.go is built in a module of its own
 	"sigs.k8s.io/yaml":                        {"deploy"},
 }
@@ -175,7 +176,7 @@ func TestImportRulesCanFail(t *testing.T) {
 	seesNode := []string{"m/engine/internal/duty"}
 	order := stagesOf("m", []unit{
 		{"engine/internal/newduty", code, seesNode},
-		{"engine/internal/scrub", code, seesNode},
+		{"engine/internal/handover", code, seesNode},
 		{"engine/internal/inspect", code, seesNode},
 		{"engine/internal/flow", test, seesNode},
 	})
@@ -185,12 +186,12 @@ func TestImportRulesCanFail(t *testing.T) {
 		imported string
 		want     string // a part of the violation, or empty if the import is allowed
 	}{
-		{"internal/base/units", code, "m/wire", "higher floor"},
-		{"wire", code, "m/internal/base/huge", ""},
+		{"internal/units", code, "m/wire", "higher floor"},
+		{"wire", code, "m/internal/machine", ""},
 		{"wire", test, "m/engine", "higher floor"},
-		{"engine/wal/vfs", code, "m/engine/internal/unlink", ""},
+		{"engine/wal/vfs", code, "m/engine/internal/pacing", ""},
 		{"engine/wal/vfs", code, "m/engine/internal/flow", "higher floor"},
-		{"internal/adminapi/health", code, "m/engine", "higher floor"},
+		{"internal/adminapi", code, "m/engine", "higher floor"},
 		{"engine/client", code, "m/engine/internal/server", "higher floor"},
 		{"engine/internal/apply", code, "m/engine", "higher floor"},
 		{"engine", code, "m/engine/kv", "higher floor"},
@@ -198,7 +199,7 @@ func TestImportRulesCanFail(t *testing.T) {
 		{"engine", test, "m/bench/load", "higher floor"},
 		{"internal/ops/admin", code, "m/bench/internal/rounds", "higher floor"},
 		{"bench", code, "m/cmd/paxbench", "higher floor"},
-		{"cmd/paxbench", code, "m/internal/test/testbin", "higher floor"},
+		{"cmd/paxbench", code, "m/internal/test/testutil", "higher floor"},
 		{"engine", code, "m/internal/test/testcluster", "higher floor"},
 		{"engine", test, "m/internal/test/testcluster", ""},
 		{"engine/enginetest", code, "m/internal/test/testcluster", ""},
@@ -210,7 +211,7 @@ func TestImportRulesCanFail(t *testing.T) {
 		{"engine/internal/server", code, "m/engine/internal/apply", "stages"},
 		{"engine/internal/flow", code, "m/engine/internal/request", "stages"},
 		{"engine/internal/newduty", code, "m/engine/internal/admission", ""},
-		{"engine/internal/newduty", code, "m/engine/internal/scrub", "stages"},
+		{"engine/internal/newduty", code, "m/engine/internal/handover", "stages"},
 		{"engine/internal/admission", code, "m/engine/internal/newduty", "stages"},
 		{"engine/internal/inspect", code, "m/engine/internal/newduty", ""},
 
@@ -223,11 +224,11 @@ func TestImportRulesCanFail(t *testing.T) {
 		{"bench/internal/runner", code, "m/engine/client", "every system"},
 		{"bench/system", code, "m/wire", "other projects"},
 		{"internal/test/testcluster", code, "m/bench", "users' tests"},
-		{"examples/bank", code, "m/internal/base/await", "copy"},
+		{"examples/bank", code, "m/internal/await", "copy"},
 
 		{"engine/paxos", code, "fmt", ""},
 		{"engine/paxos", code, "time", "pure"},
-		{"engine/paxos", code, "m/internal/base/await", "pure"},
+		{"engine/paxos", code, "m/internal/await", "pure"},
 		{"engine/paxos", code, "golang.org/x/sys/unix", "pure"},
 		{"engine/paxos/new", code, "sync", "pure"},
 		{"engine/paxos", test, "time", ""},
@@ -359,14 +360,9 @@ func (s stages) row(dir string) int {
 
 // impure reports whether the table pure forbids the package in dir to import imp.
 func impure(dir, imp string) bool {
-	const suite = "engine/paxos/conform" // it reads its cases from files
-	if under(dir, suite) {
-		return false
-	}
 	for parent, allowed := range pure {
 		if under(dir, parent) {
-			own := under(imp, parent) && !under(imp, suite)
-			return !own && !slices.Contains(allowed, imp)
+			return !under(imp, parent) && !slices.Contains(allowed, imp)
 		}
 	}
 	return false

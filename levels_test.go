@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// A level that is written as a number cannot be found from the table in internal/base/feature. Zero is allowed, because it
+// A level that is written as a number cannot be found from the table in internal/feature. Zero is allowed, because it
 // means that there is no level.
 func TestLevelsComeFromTheTable(t *testing.T) {
 	number := regexp.MustCompile(`[lL]evel(Max|Supported|\(\))? *(:|[<>]|[<>=!]?=) *[1-9]`)

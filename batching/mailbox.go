@@ -3,7 +3,7 @@ package batching
 import (
 	"sync"
 
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 // Mailbox is a multi-producer, single-consumer queue, bounded by item count and by bytes. The consumer takes all items

@@ -8,7 +8,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // auxiliaryRun runs three processes with node 3 as an auxiliary node. It returns the result and node 3's entry in it.
@@ -35,7 +35,7 @@ func auxiliaryRun(t *testing.T, c Config) (*result.Result, *result.Node) {
 
 // TestRunAuxiliary checks that an auxiliary node keeps no state and rarely writes to disk while both main nodes are up.
 func TestRunAuxiliary(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := quick(t)
 	c.Load.Duration = 2 * time.Second
@@ -49,7 +49,7 @@ func TestRunAuxiliary(t *testing.T) {
 // TestRunAuxiliaryKilledMain kills the leader and later node 2. Each time the auxiliary node must vote so that
 // operations continue, and no acknowledged write may be lost.
 func TestRunAuxiliaryKilledMain(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := quick(t)
 	c.Load.Rate, c.Load.Duration = 300, 15*time.Second

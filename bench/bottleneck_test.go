@@ -12,7 +12,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -44,7 +44,7 @@ func (s spinning) Call(cmd []byte, done load.Completion) error {
 // setting. A second run follows the advice, and must be at least 1.5 times as good: in throughput for a closed loop,
 // and in mean latency for an open loop.
 func TestBottlenecksAtLength(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	moreInflight := func(c *Config) { c.Load.Inflight *= 16 }
 	compress := func(c *Config) { c.Engine.Compress = "s2" }
 	for _, tc := range []struct {

@@ -7,13 +7,13 @@ import (
 
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestRegions checks the latency at each place against the arithmetic: the round trip to the leader, the leader's to its
 // nearest peer, and a sync. A client that bypassed its links, or another leader, would be faster at some place.
 func TestRegions(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := quick(t)
 	c.Network.Regions, c.Leader, c.SyncTime = "1-2=10ms/1-3=60ms/2-3=30ms", 3, 8*time.Millisecond
@@ -34,7 +34,7 @@ func TestRegions(t *testing.T) {
 
 // TestReplace replaces a node under load. The audit must find every write on the new node, which started empty.
 func TestReplace(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := quick(t)
 	f, err := cluster.ParseFault("replace:node2@100ms")

@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/launch"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // closeTimes maps the start of each interval to the time at which it was actually closed. An interval holds everything
@@ -128,7 +128,7 @@ func wantSlower(t *testing.T, r *result.Result, closed closeTimes, f *result.Fau
 // TestRunNetworkFaults checks that each network fault affects the right links and is repaired. A fault without effect
 // would make the cluster look more resilient than it is.
 func TestRunNetworkFaults(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	r, c, closed := runWithFaults(t, 20*time.Second,
 		"partition:leader@300ms+1s", "asym:leader:dir=out,how=swallow@2800ms+1s",
@@ -153,7 +153,7 @@ func TestRunNetworkFaults(t *testing.T) {
 // TestRunDiskFaults checks that a slow disk raises latency, and that a leader with a hung, failing or full disk stops
 // serving.
 func TestRunDiskFaults(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	r, _, closed := runWithFaults(t, 20*time.Second,
 		"slow-fsync:all:latency=30ms@300ms+3s", "stall-fsync:leader@4500ms+2500ms", "fail-fsync:leader@8500ms+1s",
@@ -172,7 +172,7 @@ func TestRunDiskFaults(t *testing.T) {
 // TestRunRestarts checks that the power, restart and rolling faults really restart nodes without losing data, and that
 // the overload fault really raises the rate.
 func TestRunRestarts(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	r, c, _ := runWithFaults(t, 16*time.Second, "power@300ms+500ms", "restart:leader@3300ms", "overload:x=3@5500ms+1s",
 		"rolling@9500ms+3s")
@@ -205,7 +205,7 @@ func TestRunRestarts(t *testing.T) {
 // TestPatienceLimitsTheClient checks that this engine's client gives up after Load.Patience, as other systems' clients
 // do. With its default timeout it would outwait the pause, and no write would fail.
 func TestPatienceLimitsTheClient(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	c := quick(t)
 	f, err := cluster.ParseFault("pause:leader@100ms+2s")
 	if err != nil {

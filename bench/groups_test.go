@@ -8,13 +8,13 @@ import (
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestRunGroups checks that a run with several groups passes the audit, both with a killed leader and with several
 // generators, and that the result records the number of groups.
 func TestRunGroups(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	// This test is not parallel, because other tests' clusters could stall it for its whole short measurement.
 	const groups = 5
 	kill, err := cluster.ParseFault("kill:leader@300ms+500ms")
@@ -61,7 +61,7 @@ func TestAuditFindsLostWritesOfOneGroup(t *testing.T) {
 // TestRemoteGroups checks that a load uses all groups of a remote cluster, and that it is rejected if --groups does not
 // match the cluster.
 func TestRemoteGroups(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	cl, c, said := runningWith(t, func(s *cluster.Settings) { s.Groups = 4 })
 	c.Targets = []string{cl.Member(2).Addr()}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -138,7 +138,7 @@ func (a corruptingAnswers) Next() (answer []byte, slot wire.Slot, ok bool) {
 // TestWrongReadIsFound checks that batched reads are recorded correctly in the history, so that a single wrong answer
 // is detected.
 func TestWrongReadIsFound(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := quick(t)
 	c.Cluster = InProc

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/load"
-	"github.com/paxbench/paxbench/internal/test/testbin"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // program is the binary that runs the nodes in these tests. It is built without the race detector.
@@ -15,7 +15,7 @@ var program string
 func TestMain(m *testing.M) {
 	serveWorkload()
 	serveSlowMachine()
-	testbin.Main(m, &program)
+	testutil.MainWithBinary(m, &program)
 }
 
 // brief lists the cluster tests that still run in short mode.

@@ -6,13 +6,13 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/bench/internal/launch"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestRunProcs checks that the nodes run with the GOMAXPROCS that the result records. Otherwise results with different
 // values could not be told apart.
 func TestRunProcs(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	for asked, want := range map[int]int{0: runtime.GOMAXPROCS(0), 5: 5} {
 		config := quick(t)

@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/foreign"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/buildinfo"
+	"github.com/paxbench/paxbench/internal/machine"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 )
 
@@ -114,7 +114,7 @@ func (c *Config) program() *result.Program {
 	}
 	p := &result.Program{}
 	if info, err := gobuildinfo.ReadFile(path); err == nil {
-		p.Commit, p.Modified = buildinfo.Checkout(info)
+		p.Commit, p.Modified = machine.BuildCheckout(info)
 	}
 	return p
 }

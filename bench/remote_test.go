@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // running starts three node processes. It returns the cluster, settings that treat it as a remote cluster, and the
@@ -81,7 +81,7 @@ func leaderOf(t *testing.T, cl *launch.Cluster) (leader, follower *launch.Member
 // TestRemoteDegraded checks that a run still has a result if a node is down, hangs or dies, and that the node is listed
 // as not read back. The run gets one address and must discover the other nodes, including dead ones.
 func TestRemoteDegraded(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	cl, c, said := running(t)
 	leader, follower := leaderOf(t, cl)
@@ -133,7 +133,7 @@ func TestRemoteDegraded(t *testing.T) {
 // TestRemoteWithoutQuorum checks that a run that loses its quorum keeps its measurements, and that a run without a
 // quorum fails with an error that names the missing nodes.
 func TestRemoteWithoutQuorum(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	cl, c, said := running(t)
 	leader, follower := leaderOf(t, cl)

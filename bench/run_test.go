@@ -20,7 +20,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -133,7 +133,7 @@ func TestRunFaults(t *testing.T) {
 // TestRunFast checks that mode fast, with clients on every node, neither loses nor duplicates colliding writes,
 // survives the loss of the leader, and reports its statistics.
 func TestRunFast(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	for _, nodes := range []int{3, 5} {
 		c := quick(t)
@@ -167,7 +167,7 @@ func TestRunFast(t *testing.T) {
 // TestRunCatchUpFromSnapshot checks that a follower that falls behind the retained log catches up from a snapshot and
 // passes the audit, and that disk usage stays bounded.
 func TestRunCatchUpFromSnapshot(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := quick(t)
 	c.Engine.SnapshotBytes, c.Engine.RetainBytes = 1<<20, 1<<20
@@ -237,7 +237,7 @@ func TestRunInProcess(t *testing.T) {
 // TestRunGenerators checks that several generators produce one combined load, with one audit and one history. It also
 // checks that a generator that fails to start ends the run instead of hanging it.
 func TestRunGenerators(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	// This test is not parallel, because other tests' clusters could stall it for its whole short measurement.
 	for _, machine := range []load.SM{load.KV, load.Null} {
 		c := quick(t)
@@ -378,7 +378,7 @@ func TestAuditFindsDuplicatedWrites(t *testing.T) {
 // TestAuditReadsEveryReplica checks that the audit detects a single replica that lost its state. Reading only the
 // leader, or only the first replica to answer, would miss it.
 func TestAuditReadsEveryReplica(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := quick(t)
 	c.hooks.Query = func(node int, answer []byte) []byte {
@@ -418,7 +418,7 @@ func TestRunNoticesDeath(t *testing.T) {
 // TestRunReplicaHangs checks that a run with a hung replica still has a result, lists the replica as not read back, and
 // is marked invalid.
 func TestRunReplicaHangs(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := quick(t)
 	c.hooks.Converge = time.Second

@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/hidden"
 )
 
 // Slice is the result of a short burst of load on a running cluster. The cluster is idle before and after the burst, so

@@ -12,13 +12,13 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/own"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestSlices checks that the audit covers the writes of all slices and detects lost ones. Slices share sessions and
 // keys, so colliding write stamps would confuse the audit.
 func TestSlices(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	for _, lossy := range []bool{false, true} {
 		c := quick(t)
@@ -73,7 +73,7 @@ func TestSlices(t *testing.T) {
 // TestSlicesOfAReplicaThatHangs checks that Slices fails if the replicas do not converge, because their logs were then
 // never compared.
 func TestSlicesOfAReplicaThatHangs(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := quick(t)
 	c.Load.Duration, c.hooks.Converge = 300*time.Millisecond, time.Second

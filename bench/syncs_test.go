@@ -10,8 +10,8 @@ import (
 	"github.com/paxbench/paxbench/bench/cluster"
 	"github.com/paxbench/paxbench/bench/internal/fault"
 	"github.com/paxbench/paxbench/bench/internal/host"
-	"github.com/paxbench/paxbench/internal/base/child"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/child"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 func needSeccomp(t *testing.T) *host.SlowDisk {
@@ -28,7 +28,7 @@ func needSeccomp(t *testing.T) *host.SlowDisk {
 // TestSyncTime checks that writes wait in both ways of delaying syncs, that a restart does not end the delay, and that
 // the record names the way.
 func TestSyncTime(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	for kind, want := range map[string]string{Process: "by seccomp", InProc: "by the engine"} {
 		t.Run(kind, func(t *testing.T) {

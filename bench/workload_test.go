@@ -16,7 +16,7 @@ import (
 	"github.com/paxbench/paxbench/engine/typed"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/workload"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -139,7 +139,7 @@ func typedWorkload(diverges bool) workload.Workload {
 // TestTypedWorkload checks that the audit leaves a state machine its optional methods and compares its states, and that
 // the record has the nodes' settings.
 func TestTypedWorkload(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	for name, verdict := range map[string]string{"typed": result.OK, "typed, diverging": result.Violated} {
 		t.Setenv("TEST_WORKLOAD", name)
 		c := quick(t)

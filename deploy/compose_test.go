@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/test/testrelease"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // prelude precedes every script. It restores what a recipe has exported, gives 'docker build' the local base images and no
@@ -231,10 +231,10 @@ func TestCompose(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testrelease.Run(t, root, "docker", "version")
-	testrelease.Run(t, root, "go", "build", "-o", bin, "./cmd/paxbench")
+	testutil.Run(t, root, "docker", "version")
+	testutil.Run(t, root, "go", "build", "-o", bin, "./cmd/paxbench")
 	o.env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "NAME="+o.name, "COMPOSE="+compose, "ROOT="+root,
-		"TMPDIR="+t.TempDir(), "OLD="+testrelease.Build(t, testrelease.Last))
+		"TMPDIR="+t.TempDir(), "OLD="+testutil.BuildRelease(t, testutil.Last))
 	t.Cleanup(func() {
 		o.run(`docker ps -a --format '{{.Names}}' | grep "^$NAME[-_]" | xargs -r docker rm -f
 docker volume ls -q | grep "^$NAME[-_]" | xargs -r docker volume rm

@@ -8,14 +8,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestKubernetes decodes the manifests strictly into the Kubernetes API types. Otherwise an unknown field would go
 // unnoticed until a deployment drops the field or rejects the manifest. The API types have many dependencies, which
 // kubernetes.mod keeps separate from ours.
 func TestKubernetes(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	if out, err := exec.Command("go", "mod", "download", "-modfile=kubernetes.mod").CombinedOutput(); err != nil {
 		t.Skipf("SKIPPED: the module k8s.io/api cannot be had: %v\n%s", err, out)
 	}

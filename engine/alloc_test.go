@@ -10,8 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/internal/test/testalloc"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -41,7 +40,7 @@ func mallocsPer(n int, fn func()) float64 {
 	best := math.Inf(1)
 	for try := 0; try < 8 && best > allocsMax; try++ {
 		calls() // warm up the buffer pools before measuring
-		best = min(best, float64(testalloc.Count(calls))/float64(n))
+		best = min(best, float64(testutil.CountAllocs(calls))/float64(n))
 	}
 	return best
 }
@@ -94,7 +93,7 @@ func (r *replies) Closed(error) {}
 // TestClientAllocs checks that proposing through a client connection to a three-node cluster does not allocate in
 // steady state.
 func TestClientAllocs(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	c := newCluster(t, 3, true, func(c *Config) {
 		steady(c)
 		c.ElectionTicks = 250 // the client below cannot follow a new leader

@@ -14,17 +14,17 @@ import (
 
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/flow"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/base/budget"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -338,9 +338,9 @@ type Config struct {
 }
 
 // command holds what only "paxbench serve" sets.
-type command = hidden.Field[health.Command]
+type command = hidden.Field[adminapi.Command]
 
-func (c *Config) fromCommand() *health.Command { return hidden.Get(&c.command) }
+func (c *Config) fromCommand() *adminapi.Command { return hidden.Get(&c.command) }
 
 // withDefaults returns c with every zero field set to its default. It shares no map or slice with the caller.
 func (c Config) withDefaults() Config {
@@ -444,8 +444,8 @@ func (c *Config) validate() error {
 }
 
 // settings returns the fields that locate the data directory or are recorded there.
-func (c *Config) settings() *recovery.Settings {
-	return &recovery.Settings{
+func (c *Config) settings() *datadir.Settings {
+	return &datadir.Settings{
 		Dir: c.Dir, FS: c.FS, SnapshotFS: c.SnapshotFS, Node: c.Node, Cluster: c.Cluster, Members: c.Members, Join: c.Join,
 		Mode: c.Mode, Quorums: c.Quorums, Learn: c.Learn, Auxiliary: c.Auxiliary, Groups: c.Groups,
 		GroupsFixed: c.GroupsFixed, Lease: c.Lease, StateMachineName: c.StateMachineName,

@@ -6,13 +6,13 @@ import (
 	"net"
 	"slices"
 
-	"github.com/paxbench/paxbench/engine/internal/join"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
+	"github.com/paxbench/paxbench/engine/internal/membership"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // HasJoined reports whether dir is the data directory of a node that was started with Config.Join or Config.JoinVia.
-func HasJoined(dir string) bool { return (&recovery.Settings{Dir: dir}).Joined() }
+func HasJoined(dir string) bool { return (&datadir.Settings{Dir: dir}).Joined() }
 
 // completeJoin sets the fields that a joining node may leave out.
 func (c *Config) completeJoin() {
@@ -53,8 +53,8 @@ func (c *Config) validateJoin() error {
 	return nil
 }
 
-func (c *Config) joinConfig() join.Config {
-	return join.Config{
+func (c *Config) joinConfig() membership.Config {
+	return membership.Config{
 		Cluster: c.Cluster, Self: wire.Member{Node: c.Node, Addr: c.Members[c.Node]},
 		ReadReplica: c.JoinAsReplica, Via: c.JoinVia, PeerAddrs: c.PeerAddrs, TLS: c.TLS,
 	}

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/internal/base/exposure"
-	"github.com/paxbench/paxbench/internal/base/hidden"
-	"github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/internal/hidden"
+	"github.com/paxbench/paxbench/internal/machine"
+	"github.com/paxbench/paxbench/internal/netutil"
 )
 
 // This file refuses settings that would leak or lose data. A benchmark's node is exempt: it holds only generated data,
@@ -19,7 +19,7 @@ func (n *Node) checkExposure() error {
 	if n.tcp == nil || hidden.In(n.tcp).HasTLS() || n.c.Insecure || n.c.fromCommand().Benchmark {
 		return nil
 	}
-	if err := exposure.Check(n.tcp.Addr()); err != nil {
+	if err := netutil.CheckExposure(n.tcp.Addr()); err != nil {
 		return fmt.Errorf("engine: %w: set Config.TLS, or Config.Insecure if you trust the whole network", err)
 	}
 	return nil

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/base/exposure"
-	"github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/internal/machine"
+	"github.com/paxbench/paxbench/internal/netutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -51,7 +51,7 @@ func TestOpenRefusesPlainText(t *testing.T) {
 		},
 	} {
 		dir := t.TempDir()
-		if err := openAlone(dir, set); !errors.As(err, new(*exposure.Error)) {
+		if err := openAlone(dir, set); !errors.As(err, new(*netutil.ExposureError)) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if err := openAlone(dir, func(c *Config) { set(c); c.Insecure = true }); err != nil {

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/wire"
@@ -93,7 +93,7 @@ func TestRejoinsAfter(t *testing.T) {
 	}{
 		"corrupt log":       {err: corrupt, want: true},
 		"missing snapshot":  {err: &MissingError{Trimmed: 5}, want: true},
-		"outdated log":      {err: &MissingError{Store: "state", Err: recovery.ErrOutdatedLog}, want: true},
+		"outdated log":      {err: &MissingError{Store: "state", Err: datadir.ErrOutdatedLog}, want: true},
 		"diverged":          {err: ErrDiverged, want: true},
 		"damaged store":     {err: &MissingError{Store: "state"}},
 		"denied snapshot":   {err: &MissingError{Trimmed: 5, Err: syscall.EACCES}},

@@ -3,20 +3,14 @@ package engine
 import (
 	"cmp"
 
-	"github.com/paxbench/paxbench/engine/internal/addrbook"
-	"github.com/paxbench/paxbench/engine/internal/certwatch"
 	"github.com/paxbench/paxbench/engine/internal/checkup"
-	"github.com/paxbench/paxbench/engine/internal/clock"
-	"github.com/paxbench/paxbench/engine/internal/cpulimit"
 	"github.com/paxbench/paxbench/engine/internal/duty"
 	"github.com/paxbench/paxbench/engine/internal/handover"
 	"github.com/paxbench/paxbench/engine/internal/headroom"
-	"github.com/paxbench/paxbench/engine/internal/join"
 	"github.com/paxbench/paxbench/engine/internal/measure"
+	"github.com/paxbench/paxbench/engine/internal/membership"
 	"github.com/paxbench/paxbench/engine/internal/monitor"
-	"github.com/paxbench/paxbench/engine/internal/presort"
-	"github.com/paxbench/paxbench/engine/internal/quorumclock"
-	"github.com/paxbench/paxbench/engine/internal/scrub"
+	"github.com/paxbench/paxbench/internal/clock"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -25,18 +19,18 @@ import (
 type duties struct {
 	view duty.Node
 
-	addrs       *addrbook.Book
-	certificate *certwatch.Watch
+	addrs       *membership.AddressBook
+	certificate *duty.CertWatch
 	checkup     checkup.Checkup
-	cpu         cpulimit.Watch
+	cpu         duty.CPUWatch
 	headroom    *headroom.Watch
 	waiting     headroom.LogWait
-	joiner      *join.Joiner
-	sponsor     *join.Sponsor
+	joiner      *membership.Joiner
+	sponsor     *membership.Sponsor
 	monitor     *monitor.Monitor
-	scrubber    *scrub.Scrubber
+	scrubber    *duty.Scrubber
 	speed       *handover.Watch
-	time        *quorumclock.Clock
+	time        *duty.QuorumClock
 }
 
 // startDuties starts a goroutine for each periodic duty. They end when the node stops, or if they have nothing to do.
@@ -46,13 +40,13 @@ func (n *Node) startDuties() {
 	run(n.speed.Run)
 	run(n.scrubber.Run)
 	run(n.time.Run)
-	run(func() { presort.Run(&n.view, n.cpu.Cores) })
+	run(func() { duty.Presort(&n.view, n.cpu.Cores) })
 	if n.watchesHeadroom() {
 		n.headroom.Step()
 		run(n.headroom.Run)
 	}
 	if !clock.Virtual() {
-		run(func() { n.cpu.Run(&n.gate, cpulimit.WorkOf(&n.view, &n.disk), n.stopping) })
+		run(func() { n.cpu.Run(&n.gate, duty.CPUWorkOf(&n.view, &n.disk), n.stopping) })
 	}
 	if n.c.Groups > 1 {
 		run(n.monitor.Run)
@@ -76,8 +70,8 @@ func (n *Node) createDuties() {
 	n.view = duty.Node{
 		Host: dutyHost{n}, ID: c.Node, Auxiliary: c.Auxiliary, Mode: c.Mode, Tick: c.Tick, Log: n.log, Stopping: n.stopping,
 	}
-	n.time = quorumclock.New(&n.view, dutyHost{n})
-	n.certificate = certwatch.New(&n.view, c.TLS)
+	n.time = duty.NewQuorumClock(&n.view, dutyHost{n})
+	n.certificate = duty.NewCertWatch(&n.view, c.TLS)
 	n.monitor = monitor.New(&n.view, monitor.Config{
 		Groups: c.Groups, Leases: c.Lease != 0, MinElectionTicks: c.minElectionTicks, ElectionTicks: c.ElectionTicks,
 		Versioned: c.StateMachineVersion != 0, SegmentBytes: c.SegmentBytes, HoldMax: c.holdMax(),
@@ -103,7 +97,7 @@ func (n *Node) createDuties() {
 // connectDuties creates the duties that need the transport.
 func (n *Node) connectDuties() {
 	c := &n.c
-	n.addrs = addrbook.New(&n.view, addrbook.Config{Members: c.Members, PeerAddrs: c.PeerAddrs, Join: c.Join}, n.net, n.tcp)
+	n.addrs = membership.NewAddressBook(&n.view, membership.AddressBookConfig{Members: c.Members, PeerAddrs: c.PeerAddrs, Join: c.Join}, n.net, n.tcp)
 	request := c.joinConfig()
 	request.Deferred = c.fromCommand().Waiting
 	if c.Join && n.tcp != nil {
@@ -111,20 +105,20 @@ func (n *Node) connectDuties() {
 	} else {
 		request.Via = nil
 	}
-	n.joiner = join.NewJoiner(&n.view, request)
-	n.sponsor = join.NewSponsor(n.joiner, n.addrs)
+	n.joiner = membership.NewJoiner(&n.view, request)
+	n.sponsor = membership.NewSponsor(n.joiner, n.addrs)
 }
 
 // loadDuties creates the duties that need the data directory. A simulation has none of them.
 func (n *Node) loadDuties() {
-	n.scrubber = scrub.New(&n.view, n.c.settings())
+	n.scrubber = duty.NewScrubber(&n.view, n.c.settings())
 	n.checkup = checkup.Checkup{
 		Node: &n.view, TCP: n.tcp, Admission: n.admission, Repairs: n.repairs, Budget: n.budget(),
 		StoreMemory: &n.storeMemory, Command: n.c.fromCommand(),
 	}
 }
 
-// dutyHost implements duty.Host, handover.Links and quorumclock.Cluster for a node.
+// dutyHost implements duty.Host, handover.Links and duty.ClockCluster for a node.
 type dutyHost struct{ n *Node }
 
 func (h dutyHost) Now() int64                       { return h.n.leaseTime() }

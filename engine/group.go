@@ -16,7 +16,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/session"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -55,7 +55,7 @@ func newGroup(n *Node, pc *paxos.Config, sm StateMachine) *Group {
 	g.requests = request.NewTracker(host, l.ClientBytes, b.Requests)
 	g.session = forward.NewSession(sessionHost{runner{n}, g}, 2*l.ClientBytes, b.Calls, &g.requests.Count.Busy)
 	g.snapshots = g.newSnapshots()
-	var observer health.Observer
+	var observer adminapi.Observer
 	if create := c.fromCommand().NewObserver; create != nil {
 		observer = create()
 	}

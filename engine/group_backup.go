@@ -9,9 +9,9 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // describeBackup returns the description of the snapshot that s reads. s is nil if nothing has been applied.
@@ -159,7 +159,7 @@ func (g *Group) snapshotOf(at wire.Slot, wait func() bool) (*snapshot.File, erro
 }
 
 // digest returns the hashes of the state at the given slot; see apply.Digests.Digest. It sleeps as copyOf does.
-func (g *Group) digest(at wire.Slot, wait func() bool) (health.Digest, error) {
+func (g *Group) digest(at wire.Slot, wait func() bool) (adminapi.Digest, error) {
 	done := g.applier.Digests.Digest(at)
 	for polls := 1; wait(); polls++ {
 		select {
@@ -171,5 +171,5 @@ func (g *Group) digest(at wire.Slot, wait func() bool) (health.Digest, error) {
 			}
 		}
 	}
-	return health.Digest{}, ErrClosed
+	return adminapi.Digest{}, ErrClosed
 }

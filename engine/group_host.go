@@ -6,16 +6,15 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/addrbook"
 	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/commit"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/flow"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/internal/membership"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/base/dial"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -29,7 +28,7 @@ func (h groupHost) LeaseTime() int64 { return h.g.node.leaseTime() }
 func (h groupHost) Fail(err error) {
 	h.g.node.fail(err)
 	if errors.Is(err, ErrDiverged) { // even if the node was already stopping
-		h.g.node.writeMarker(recovery.DivergedFile, err.Error())
+		h.g.node.writeMarker(datadir.DivergedFile, err.Error())
 	}
 }
 
@@ -90,7 +89,7 @@ func (h groupHost) Contact(id wire.NodeID, addr string, trial bool) {
 }
 
 func (h groupHost) Link(to wire.NodeID, now int64) flow.State      { return h.g.node.links.State(to, now) }
-func (h groupHost) DialState(to wire.NodeID) dial.State            { return h.g.node.dialState(to) }
+func (h groupHost) DialState(to wire.NodeID) wire.DialState        { return h.g.node.dialState(to) }
 func (h groupHost) RoundTrip(to wire.NodeID) (time.Duration, bool) { return h.g.node.roundTrip(to) }
 
 func (h groupHost) Degraded(peer wire.NodeID) bool           { return h.g.node.speed.Degraded(peer) }
@@ -110,7 +109,7 @@ func (h groupHost) CheckChange(ch paxos.Change) error {
 		target = ch.Move
 	}
 	for _, m := range g.loop.Members().Configs[0].All() {
-		if g.node.tcp != nil && m.Node != target.Node && addrbook.Same(g.addr(m.Node), target.Addr) {
+		if g.node.tcp != nil && m.Node != target.Node && membership.SameAddress(g.addr(m.Node), target.Addr) {
 			return &MembersError{Reason: fmt.Sprintf("node %d is at %s", m.Node, cmp.Or(ch.Add.Addr, ch.Move.Addr))}
 		}
 	}

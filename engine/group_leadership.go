@@ -7,8 +7,8 @@ import (
 	"iter"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/addrbook"
 	"github.com/paxbench/paxbench/engine/internal/job"
+	"github.com/paxbench/paxbench/engine/internal/membership"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -107,7 +107,7 @@ func (t *tenure) Leads(cluster wire.ClusterID, uuid string, members map[wire.Nod
 		return own == uuid
 	}
 	for id, addr := range t.g.node.addrs.Members(&t.g.view) {
-		if addrbook.Same(addr, members[id]) {
+		if membership.SameAddress(addr, members[id]) {
 			return true
 		}
 	}

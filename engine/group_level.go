@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/paxbench/paxbench/engine/internal/request"
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 

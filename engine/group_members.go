@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/paxbench/paxbench/engine/internal/addrbook"
+	"github.com/paxbench/paxbench/engine/internal/membership"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/wire"
@@ -146,7 +146,7 @@ func (n *Node) checkNewMember(m wire.Member) error {
 	if addr := n.c.PeerAddrs[m.Node]; addr != "" {
 		m.Addr = addr
 	}
-	ctx, cancel := n.view.Within(addrbook.CheckTimeout)
+	ctx, cancel := n.view.Within(membership.CheckTimeout)
 	defer cancel()
 	// Without a UUID, the new node could connect this cluster to a leftover node of another, and mix their logs.
 	for n.admission.AwaitsUUID() {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/forward"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/adminapi/reconfig"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -19,12 +19,12 @@ import (
 // ErrUnknown means that the change may be done or may still happen. Every other error means that nothing has changed:
 // a *MembersError, ctx.Err(), ErrClosed or ErrRemoved.
 func (g *Group) EnsureMembers(ctx context.Context, ch paxos.Change) (Membership, error) {
-	if parsed, err := reconfig.Parse(reconfig.Format(ch)); err != nil || parsed != ch ||
+	if parsed, err := adminapi.ParseChange(adminapi.FormatChange(ch)); err != nil || parsed != ch ||
 		len(ch.Add.Addr+ch.Move.Addr) > wire.AddrBytesMax {
 		return Membership{}, &MembersError{Reason: fmt.Sprintf("a change must add, remove, promote or move exactly one "+
 			"node, and an address must have no spaces and at most %d bytes", wire.AddrBytesMax)}
 	}
-	r, err := reconfig.Ensure(ctx, ch, g.leaderListing)
+	r, err := adminapi.EnsureMembers(ctx, ch, g.leaderListing)
 	switch {
 	case err == nil:
 		return Membership(r.Newest()), nil
@@ -35,7 +35,7 @@ func (g *Group) EnsureMembers(ctx context.Context, ch paxos.Change) (Membership,
 		err = fmt.Errorf("%w: %v", ctx.Err(), err)
 	}
 	// A duplicate of a forwarded request may start the change again.
-	if r.Unknown || r.Listing != nil && r.Node != g.node.c.Node && g.node.duplicates() {
+	if r.Unknown || r.MemberList != nil && r.Node != g.node.c.Node && g.node.duplicates() {
 		if errors.Is(err, ErrMembers) { // which would promise that the change never takes effect
 			err = errors.New(err.Error())
 		}
@@ -44,8 +44,8 @@ func (g *Group) EnsureMembers(ctx context.Context, ch paxos.Change) (Membership,
 	return Membership{}, err
 }
 
-// leaderListing implements reconfig.Find.
-func (g *Group) leaderListing(ctx context.Context) (*reconfig.Listing, error) {
+// leaderListing implements adminapi.FindMember.
+func (g *Group) leaderListing(ctx context.Context) (*adminapi.MemberList, error) {
 	n, leader := g.node, g.loop.Leader()
 	send := func(f *wire.Buffer) bool { return n.relay.Send(leader, f) }
 	switch err := g.reachable(); {
@@ -62,7 +62,7 @@ func (g *Group) leaderListing(ctx context.Context) (*reconfig.Listing, error) {
 			return true
 		}
 	}
-	return reconfig.List(ctx, leader, func(ctx context.Context, op string) ([]byte, error) {
+	return adminapi.ListMembers(ctx, leader, func(ctx context.Context, op string) ([]byte, error) {
 		return n.relay.Ask(ctx, g.id, op, send)
 	})
 }

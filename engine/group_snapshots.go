@@ -6,9 +6,9 @@ import (
 	"errors"
 	"math"
 
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/headroom"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -48,7 +48,7 @@ func (g *Group) newSnapshots() *snapshotter.Keeper {
 	return snapshotter.New(snapshotter.Config{
 		FS: c.SnapshotFS, Dir: c.snapDir(), Cluster: c.Cluster, Group: g.id, SizeMax: c.SnapshotMaxSize,
 		First: c.firstSnapshotBytes(), Every: c.SnapshotBytes, EveryMax: c.snapshotBytesMax(), Retain: c.RetainBytes,
-		Replaced:     func() { g.node.repairs.Note(recovery.RepairedSnapshot) },
+		Replaced:     func() { g.node.repairs.Note(datadir.RepairedSnapshot) },
 		PinMax:       pinFactor * c.RetainBytes,
 		SlotBytesMin: c.slotBytesMin(), StateBytes: g.view.StateBytes,
 		ChunkItems: l.ReceiverItems, ChunkBytes: l.ReceiverBytes, ChunkMemory: g.node.budget().Chunks, Log: g.log,

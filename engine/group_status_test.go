@@ -10,7 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -42,7 +42,7 @@ func learned(g *Group) int { return int(g.stages.Quorum.Read(false).Count) }
 // TestStatusOfASlowStateMachine checks that Status returns while Apply is blocked. That
 // is when an operator needs the status most.
 func TestStatusOfASlowStateMachine(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	synctest.Test(t, testStatusOfASlowStateMachine)
 }
 
@@ -102,7 +102,7 @@ func TestCloseLeavesAStuckStateMachine(t *testing.T) {
 
 // TestCloseDropsWhatIsFarBehind checks that Close does not wait for a slow state machine to work through its backlog.
 func TestCloseDropsWhatIsFarBehind(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	synctest.Test(t, testCloseDropsWhatIsFarBehind)
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 // upkeeper runs the job of a state machine that is an upkeep.Machine. It implements upkeep.Host.

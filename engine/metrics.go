@@ -5,7 +5,7 @@ import (
 	"runtime/metrics"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/cpulimit"
+	"github.com/paxbench/paxbench/engine/internal/duty"
 	"github.com/paxbench/paxbench/engine/internal/measure"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
@@ -214,7 +214,7 @@ type CPULimit struct {
 	ThrottledNanos   int64   `json:"throttled_ns"`      // how long it was stopped, summed over all cores
 }
 
-func readCPULimit(w *cpulimit.Watch) CPULimit {
+func readCPULimit(w *duty.CPUWatch) CPULimit {
 	l := w.Limit()
 	return CPULimit{l.Cores, l.Periods, l.ThrottledPeriods, int64(l.Throttled)}
 }

@@ -13,23 +13,23 @@ import (
 	"go.uber.org/atomic"
 
 	"github.com/paxbench/paxbench/engine/internal/admission"
-	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/commit"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/forward"
 	"github.com/paxbench/paxbench/engine/internal/measure"
 	"github.com/paxbench/paxbench/engine/internal/pacing"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/internal/sched"
 	"github.com/paxbench/paxbench/engine/internal/server"
-	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/aligned"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/fileutil"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -65,9 +65,9 @@ type Node struct {
 	snapshotsSent stdatomic.Int32 // snapshots being sent
 
 	// What Open has found in the data directory.
-	repairs        *recovery.Repairs
-	stoppedCleanly bool // see recovery.Loader.StoppedCleanly
-	moved          bool // see recovery.Loader.Moved
+	repairs        *datadir.Repairs
+	stoppedCleanly bool // see datadir.Loader.StoppedCleanly
+	moved          bool // see datadir.Loader.Moved
 
 	// For the status and the metrics.
 	started    time.Time
@@ -124,7 +124,7 @@ func Open(c Config) (*Node, error) {
 	if c.Groups > groupsLogged {
 		n.routine = slog.LevelDebug
 	}
-	err = errors.Join(err, c.validate(), c.checkDurable(), recovery.CheckFinished(c.Dir))
+	err = errors.Join(err, c.validate(), c.checkDurable(), datadir.CheckFinished(c.Dir))
 	if err == nil {
 		err = n.certificate.CheckFirst()
 	}
@@ -159,7 +159,7 @@ func Open(c Config) (*Node, error) {
 		if rejoin {
 			return Open(n.rejoinConfig(given, err))
 		}
-		if cause := transient.Of(err); cause != transient.None {
+		if cause := fileutil.ShortageOf(err); cause != fileutil.NoShortage {
 			err = fmt.Errorf("%w: %s", err, cause.Remedy())
 		}
 		return nil, err

@@ -7,11 +7,11 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/identity"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -94,13 +94,13 @@ func (h admissionHost) Disconnect(peer wire.NodeID) {
 func (h admissionHost) Fence(why string) {
 	if !h.n.down() {
 		h.n.fail(h.n.secondClusterError(why))
-		h.n.writeMarker(recovery.FenceFile, why)
+		h.n.writeMarker(datadir.FenceFile, why)
 	}
 }
 
 // Outvoted writes the marker first, because the process may exit as soon as the node has stopped.
 func (h admissionHost) Outvoted(g wire.GroupID, why string) {
-	h.n.writeMarker(recovery.OutvotedFile, why)
+	h.n.writeMarker(datadir.OutvotedFile, why)
 	h.n.fail(h.n.outvotedError(why, h.n.Group(g).loop.Situation()))
 }
 
@@ -136,14 +136,14 @@ func (a admissionGroup) Propose(d wire.Directive, done func()) {
 	}
 }
 
-func (a admissionGroup) Sample(urgent bool, fn func([]health.Sample)) {
+func (a admissionGroup) Sample(urgent bool, fn func([]adminapi.Sample)) {
 	a.g.applier.Hashes.ReadSamples(urgent, fn)
 }
 
 func (a admissionGroup) Divergence() *apply.Divergence     { return a.g.applier.Hashes.Divergence() }
 func (a admissionGroup) SetDivergence(d *apply.Divergence) { a.g.applier.Hashes.SetDivergence(d) }
 
-func (a admissionGroup) ExpectHash(want health.Sample, inLog bool, file string) {
+func (a admissionGroup) ExpectHash(want adminapi.Sample, inLog bool, file string) {
 	a.g.applier.Replay.Expect(want, inLog, file)
 }
 

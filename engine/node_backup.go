@@ -7,7 +7,7 @@ import (
 	"io"
 
 	"github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/internal/adminapi/backupfile"
+	"github.com/paxbench/paxbench/internal/offline"
 )
 
 // Backup writes a backup of all groups to w, for [Restore] or 'paxbench restore', and returns each group's
@@ -15,7 +15,7 @@ import (
 // state, and waits for a quorum until ctx ends. After an error, w holds an incomplete backup, which restore refuses.
 // It returns ErrDiverged while the replicas differ. Unlike the command, it does not compare them once more.
 func (n *Node) Backup(ctx context.Context, w io.Writer) ([]Backup, error) {
-	archive := backupfile.NewWriter(w)
+	archive := offline.NewBackupWriter(w)
 	var groups []Backup
 	for _, g := range n.groups {
 		b, err := g.backUp(ctx, archive)
@@ -31,7 +31,7 @@ func (n *Node) Backup(ctx context.Context, w io.Writer) ([]Backup, error) {
 }
 
 // backUp adds the group to a backup.
-func (g *Group) backUp(ctx context.Context, archive *backupfile.Writer) (Backup, error) {
+func (g *Group) backUp(ctx context.Context, archive *offline.BackupWriter) (Backup, error) {
 	if err := g.ReadBarrier(ctx); err != nil {
 		return Backup{}, err
 	}

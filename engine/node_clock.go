@@ -3,7 +3,7 @@ package engine
 import (
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/clock"
+	"github.com/paxbench/paxbench/internal/clock"
 )
 
 // nanotime returns the monotonic time in nanoseconds. It is used for metrics, deadlines, batch delays and snapshot

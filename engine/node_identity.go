@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/identity"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/remedy"
 )
@@ -17,7 +17,7 @@ var ErrStandingDamaged = identity.ErrDamaged
 // CheckStanding verifies the identity file, named "standing", in a data directory. It returns nil if the file is valid
 // or absent. Otherwise a node cannot start on the directory.
 func CheckStanding(dir string) error {
-	return identity.Check(vfs.OS(), filepath.Join(dir, recovery.IdentityFile))
+	return identity.Check(vfs.OS(), filepath.Join(dir, datadir.IdentityFile))
 }
 
 // ClusterUUID returns the cluster's UUID in hexadecimal. A restored cluster has a new one. It is "" if none has been
@@ -34,7 +34,7 @@ func (n *Node) ClusterUUID() string {
 var ErrSecondCluster = errors.New("this node runs a second cluster under the same cluster id")
 
 func (n *Node) secondClusterError(why string) error {
-	c := remedy.Case{Cause: remedy.SecondCluster, Path: filepath.Join(n.c.Dir, recovery.FenceFile)}
+	c := remedy.Case{Cause: remedy.SecondCluster, Path: filepath.Join(n.c.Dir, datadir.FenceFile)}
 	c.Node = n.c.Node
 	return remedy.For(c).Wrap(fmt.Errorf("engine: %w: %s. The other cluster lacks the writes that this node has "+
 		"acknowledged on its own", ErrSecondCluster, why))

@@ -5,17 +5,16 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/paxbench/paxbench/engine/internal/addrbook"
-	"github.com/paxbench/paxbench/engine/internal/join"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
+	"github.com/paxbench/paxbench/engine/internal/membership"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/adminapi/recorded"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // This file lets an initial member use Config.JoinVia too. Its directory, or else the cluster, supplies Config.Members.
 
-func init() { recorded.Read = recovery.ReadRecorded }
+func init() { adminapi.ReadRecorded = datadir.ReadRecorded }
 
 // detectInitialMember clears Join and sets Members if a node with JoinVia is an initial member. It never makes the node
 // bootstrap by itself: an empty one waits for all other initial members, as Unattended demands.
@@ -26,11 +25,11 @@ func (c *Config) detectInitialMember() error {
 	logged, hasLog := c.settings().Logged()
 	if !hasLog || !c.settings().Used() {
 		// After a membership change, the log tells the node who the members are, so it can come back as a joining node.
-		v, err := join.Look(c.joinConfig())
+		v, err := membership.Look(c.joinConfig())
 		if err != nil {
 			return err
 		}
-		if v.Slot == 0 && len(v.Members) > 1 && addrbook.Same(v.Members[c.Node], c.Members[c.Node]) {
+		if v.Slot == 0 && len(v.Members) > 1 && membership.SameAddress(v.Members[c.Node], c.Members[c.Node]) {
 			c.forbidBootstrap()
 			c.becomeInitial(v.Members)
 			return nil
@@ -84,7 +83,7 @@ func (c *Config) findAddrs() error {
 	if c.settings().FillAddrs() {
 		return nil
 	}
-	v, err := join.Look(c.joinConfig())
+	v, err := membership.Look(c.joinConfig())
 	if err != nil {
 		return err
 	}
@@ -126,7 +125,7 @@ func (n *Node) checkOwnCluster(members paxos.Memberships) error {
 	if len(c.JoinVia) == 0 || c.Join || len(members[len(members)-1].Members) > 1 {
 		return nil
 	}
-	v, err := join.Look(c.joinConfig())
+	v, err := membership.Look(c.joinConfig())
 	if err != nil {
 		return err
 	}

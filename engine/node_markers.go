@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/remedy"
 )
@@ -21,15 +21,15 @@ func (n *Node) writeMarker(name, why string) {
 
 // checkMarkers returns an error if the data directory has a marker.
 func (n *Node) checkMarkers() error {
-	fenced, err := n.c.settings().HasMarker(recovery.FenceFile)
+	fenced, err := n.c.settings().HasMarker(datadir.FenceFile)
 	if err != nil {
 		return err
 	}
-	diverged, err := n.c.settings().HasMarker(recovery.DivergedFile)
+	diverged, err := n.c.settings().HasMarker(datadir.DivergedFile)
 	if err != nil {
 		return err
 	}
-	outvoted, err := n.c.settings().HasMarker(recovery.OutvotedFile)
+	outvoted, err := n.c.settings().HasMarker(datadir.OutvotedFile)
 	if err != nil {
 		return err
 	}
@@ -38,15 +38,15 @@ func (n *Node) checkMarkers() error {
 		return strings.TrimSpace(string(text))
 	}
 	if fenced {
-		return n.secondClusterError(why(recovery.FenceFile))
+		return n.secondClusterError(why(datadir.FenceFile))
 	}
 	if outvoted {
-		return n.outvotedError(why(recovery.OutvotedFile), remedy.Situation(Examine(n.c)))
+		return n.outvotedError(why(datadir.OutvotedFile), remedy.Situation(Examine(n.c)))
 	}
 	if diverged && !n.c.Rejoin { // Rejoin discards the data
 		return fmt.Errorf("engine: %w, so this data directory may hold wrong data, and the node does not start on it. "+
 			"Remove %s only if you know that this node's data is right. The node had stopped with: %s",
-			ErrDiverged, filepath.Join(n.c.Dir, recovery.DivergedFile), why(recovery.DivergedFile))
+			ErrDiverged, filepath.Join(n.c.Dir, datadir.DivergedFile), why(datadir.DivergedFile))
 	}
 	return nil
 }
@@ -57,6 +57,6 @@ func (n *Node) outvotedError(why string, s remedy.Situation) error {
 		"node's build was faulty, run the right one, and remove %s: the node then replays its log since its last snapshot or "+
 		"commit, and compares its state again. If its state is the right one, stop all nodes, and run 'paxbench refound --from "+
 		"%s --to NEWDIR', which loses every write since this node stopped. Otherwise discard this node's state as follows",
-		ErrDiverged, why, filepath.Join(n.c.Dir, recovery.OutvotedFile), n.c.Dir)
+		ErrDiverged, why, filepath.Join(n.c.Dir, datadir.OutvotedFile), n.c.Dir)
 	return remedy.For(remedy.Case{Cause: remedy.WrongData, Situation: s}).Wrap(err)
 }

@@ -6,8 +6,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/base/dial"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -147,14 +146,16 @@ func (n *Node) roundTrip(to wire.NodeID) (time.Duration, bool) {
 }
 
 // dialState returns what the transport has observed when it last connected to a peer.
-func (n *Node) dialState(to wire.NodeID) dial.State {
+func (n *Node) dialState(to wire.NodeID) wire.DialState {
 	if n.tcp != nil {
 		return hidden.In(n.tcp).DialState(to)
 	}
-	if t, ok := n.net.(interface{ DialState(wire.NodeID) dial.State }); ok {
+	if t, ok := n.net.(interface {
+		DialState(wire.NodeID) wire.DialState
+	}); ok {
 		return t.DialState(to)
 	}
-	return dial.Unknown
+	return wire.DialUnknown
 }
 
 // connectTime is how long a starting node allows for connecting to a peer. With TLS that takes seven round trips, which L11

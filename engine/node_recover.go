@@ -6,29 +6,29 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/engine/internal/admission"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/base/doubt"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/hidden"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // ErrAlone is returned by Open when a single-node cluster is started with Config.Unattended on an empty data directory.
 // No peer exists that could tell a new node from one that has lost its data.
-var ErrAlone = recovery.ErrAlone
+var ErrAlone = datadir.ErrAlone
 
 // ErrMembersChanged is returned by Open when Config.Rejoin is set on a removed node. It cannot recover its vote, and
 // must be replaced.
-var ErrMembersChanged = recovery.ErrMembersChanged
+var ErrMembersChanged = datadir.ErrMembersChanged
 
 // ErrLogLost is returned by Open when Config.AcceptTornTail is set after Config.Rejoin has moved the log aside, or on
 // a directory that was empty. Such a log has certainly lost data, so the node must recover from its peers.
-var ErrLogLost = recovery.ErrLogLost
+var ErrLogLost = datadir.ErrLogLost
 
 // recover opens the data directory and rebuilds every group. It must complete before any message is sent. It syncs
 // everything that it read, because the node must not act on a vote that exists only in the page cache
@@ -83,7 +83,7 @@ func (n *Node) load() ([]*paxos.State, error) {
 	c := &n.c
 	startsAlone := c.Unattended && c.Bootstrap && !c.Join
 	toldToRejoin := c.Rejoin
-	l := &recovery.Loader{
+	l := &datadir.Loader{
 		Settings: *c.settings(), Bootstrap: c.Bootstrap, Rejoin: c.Rejoin, Unattended: c.Unattended,
 		AcceptTornTail: c.AcceptTornTail, StrictTornTail: c.StrictTornTail, Tuning: n.walConfig(),
 		TailBytes: n.budget().Tail(n.limits.TailBytes),
@@ -133,12 +133,12 @@ func (n *Node) load() ([]*paxos.State, error) {
 	}
 	n.repairs = l.OpenRepairs(toldToRejoin)
 	n.stoppedCleanly = l.StoppedCleanly
-	n.moved = l.Evidence.Has(doubt.SawMove)
+	n.moved = l.Evidence.Has(remedy.SawMove)
 	n.admission.Loaded(admission.StateOf(l.Evidence.Verdict()))
 	return states, nil
 }
 
-// loaderHost implements recovery.Host for a node.
+// loaderHost implements datadir.Host for a node.
 type loaderHost struct{ n *Node }
 
 func (h loaderHost) Paxos(g wire.GroupID) paxos.Config { return h.n.paxos(g) }
@@ -146,7 +146,7 @@ func (h loaderHost) Reconnect(peers []wire.NodeID)     { h.n.admission.Reconnect
 
 func (h loaderHost) RecoveryReason() string { return h.n.admission.RecoveryReason() }
 
-func (h loaderHost) NewGroup(pc *paxos.Config) (recovery.Snapshots, recovery.Applier, error) {
+func (h loaderHost) NewGroup(pc *paxos.Config) (datadir.Snapshots, datadir.Applier, error) {
 	sm := h.n.newStateMachine(pc.Group)
 	build := upkeep.Build{Stored: h.n.admission.Levels, Log: h.n.log.With("group", uint32(pc.Group))}
 	if err := errors.Join(checkMachine(sm), h.n.c.useBuild(sm, build)); err != nil {

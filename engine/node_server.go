@@ -12,9 +12,8 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/adminapi/reconfig"
-	"github.com/paxbench/paxbench/internal/base/budget"
+	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -67,10 +66,10 @@ func (h serverHost) Go(fn func()) bool         { return h.n.groups[0].spawn(fn) 
 func (h serverHost) Stopping() <-chan struct{} { return h.n.stopping }
 func (h serverHost) GroupsStatus() any         { return h.n.groupsStatus() }
 
-func (h serverHost) Reach(m wire.Member) health.Link { return h.n.addrs.Reach(m) }
+func (h serverHost) Reach(m wire.Member) adminapi.Link { return h.n.addrs.Reach(m) }
 
 // Health adds the findings of the other duties to the node's checkup.
-func (h serverHost) Health() *health.Report {
+func (h serverHost) Health() *adminapi.Report {
 	n := h.n
 	r := n.checkup.Report()
 	r.Resources = n.headroom.Resources()
@@ -83,14 +82,14 @@ func (h serverHost) Health() *health.Report {
 }
 
 // NoteJoiner shares j with the peers, because j may not reach the leaders, which must know it to cancel it.
-func (h serverHost) NoteJoiner(j health.Joiner, share bool) {
+func (h serverHost) NoteJoiner(j adminapi.Joiner, share bool) {
 	n := h.n
 	n.sponsor.Note(j)
 	if !share {
 		return
 	}
 	for _, peer := range n.view.Peers() {
-		n.relay.Tell(peer, j.Op(health.JoiningOp))
+		n.relay.Tell(peer, j.Op(adminapi.JoiningOp))
 	}
 }
 
@@ -194,7 +193,7 @@ func (s servedGroup) Metrics(all, reset bool) any { return s.g.metrics(all, rese
 func (s servedGroup) Members(history bool) any {
 	changing := "" // read first, so that a change that completes meanwhile is in the configurations
 	if ch := s.g.loop.Changing(); ch != nil {
-		changing = reconfig.Format(*ch)
+		changing = adminapi.FormatChange(*ch)
 	}
 	m := map[string]any{"leader": s.g.loop.Leader(), "configurations": s.g.Members()}
 	if history {
@@ -218,6 +217,6 @@ func (s servedGroup) Backup(at wire.Slot, wait func() bool) (any, snapshotter.So
 	return s.g.describeBackup(sender), sender, err
 }
 
-func (s servedGroup) Digest(at wire.Slot, wait func() bool) (health.Digest, error) {
+func (s servedGroup) Digest(at wire.Slot, wait func() bool) (adminapi.Digest, error) {
 	return s.g.digest(at, wait)
 }

@@ -9,8 +9,8 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/apply"
-	"github.com/paxbench/paxbench/engine/internal/transient"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/fileutil"
 )
 
 // This file has the steps of Node.Close and Node.supervise.
@@ -120,7 +120,7 @@ func (n *Node) closeTyped(save bool) error {
 
 // noteStoreFailure makes the next start check the stores, if err says that one is damaged and the directory is this node's.
 func (n *Node) noteStoreFailure(err error) error {
-	if n.wal == nil || !errors.Is(err, ErrStoreFailed) || transient.Inaccessible(err) {
+	if n.wal == nil || !errors.Is(err, ErrStoreFailed) || fileutil.Inaccessible(err) {
 		return nil
 	}
 	return n.c.settings().NoteStoreFailed()

@@ -20,14 +20,14 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // TestGroupsAreLedByAllNodes checks that leadership is balanced evenly across the nodes, at startup and after a node
 // restarts.
 func TestGroupsAreLedByAllNodes(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	synctest.Test(t, testGroupsAreLedByAllNodes)
 }
 
@@ -88,7 +88,7 @@ func TestCancelledDoDelaysNoOtherCall(t *testing.T) {
 // TestCloseWhileClientsAsk checks that shutdown is safe while clients keep requesting operations that start background
 // goroutines.
 func TestCloseWhileClientsAsk(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	synctest.Test(t, testCloseWhileClientsAsk)
 }
 

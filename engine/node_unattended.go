@@ -4,9 +4,9 @@ import (
 	"context"
 	"net"
 
-	"github.com/paxbench/paxbench/engine/internal/recovery"
-	"github.com/paxbench/paxbench/internal/adminapi/triage"
-	"github.com/paxbench/paxbench/internal/base/dns"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
+	"github.com/paxbench/paxbench/internal/netutil"
+	"github.com/paxbench/paxbench/internal/offline"
 	"github.com/paxbench/paxbench/internal/remedy"
 )
 
@@ -16,16 +16,16 @@ func (n *Node) rejoinsAfter(err error) bool {
 	if !c.Unattended || c.Rejoin || c.AcceptTornTail {
 		return false
 	}
-	if !recovery.IsLoss(err) && triage.Cause(err) != remedy.Diverged { // an outvoted node has another cause
+	if !datadir.IsLoss(err) && offline.Cause(err) != remedy.Diverged { // an outvoted node has another cause
 		return false
 	}
-	l := recovery.Loader{Settings: *c.settings(), PeerAddrs: c.PeerAddrs, TLS: c.TLS, Greeter: c.greeter()}
-	return l.MayRejoinUnattended(dns.Expand(context.Background(), c.JoinVia))
+	l := datadir.Loader{Settings: *c.settings(), PeerAddrs: c.PeerAddrs, TLS: c.TLS, Greeter: c.greeter()}
+	return l.MayRejoinUnattended(netutil.Expand(context.Background(), c.JoinVia))
 }
 
 // greeter returns the transport if it is a simulator's, which can ask the peers without TCP. Otherwise it returns nil.
-func (c *Config) greeter() recovery.Greeter {
-	g, _ := c.Transport.(recovery.Greeter)
+func (c *Config) greeter() datadir.Greeter {
+	g, _ := c.Transport.(datadir.Greeter)
 	return g
 }
 

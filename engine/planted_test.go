@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
-	"github.com/paxbench/paxbench/wire/plant"
+	"github.com/paxbench/paxbench/internal/plant"
 )
 
 // TestPlantedMistakes checks that these tests fail if their bug is planted.

@@ -9,7 +9,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -225,7 +225,7 @@ func TestQuiescentReplicaReportsFullLog(t *testing.T) {
 // node, although it gets no ticks while it waits. The test repeats this four times. If idle time did not count as
 // elapsed time, the wait would grow in each round.
 func TestQuiescentLeaderTransfersToPreferred(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := newQuiescentCluster(t, 0)
 	for round := range 4 {
 		c.replica(2).g.loop.Transfer(3, func(err error) {

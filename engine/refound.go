@@ -8,21 +8,20 @@ import (
 	"os"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/adminapi/backupfile"
-	"github.com/paxbench/paxbench/internal/adminapi/newdir"
+	"github.com/paxbench/paxbench/internal/offline"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // ErrNoData is returned by PlanRefounding when the directories contain no data from which to create a cluster.
-var ErrNoData = recovery.ErrNoData
+var ErrNoData = datadir.ErrNoData
 
 // PlanRefounding plans the recovery of stopped nodes' data as a new cluster, for use when a majority is permanently
 // lost. It locks and reads the directories but writes nothing. Call Write on the result to create the cluster, and
 // Close to unlock the directories.
-func PlanRefounding(c RefoundConfig) (p *Refounding, err error) { return recovery.OS.PlanRefounding(c) }
+func PlanRefounding(c RefoundConfig) (p *Refounding, err error) { return datadir.OS.PlanRefounding(c) }
 
 // PlanRestore is like PlanRefounding, but restores from an unpacked backup; [Restore] takes a backup file. It takes one
 // Backup and one snapshot file per group, with the files named by snapshot.Name. The file is "" for a group whose slot
@@ -34,7 +33,7 @@ func PlanRefounding(c RefoundConfig) (p *Refounding, err error) { return recover
 // look like an intact member, although it has lost its votes. Over a Config.Transport, only peers that were restored from
 // another backup are refused, so stop the old cluster's nodes for good.
 func PlanRestore(c RefoundConfig, backups []Backup, files []string) (*Refounding, error) {
-	return recovery.OS.PlanRestore(c, backups, files)
+	return datadir.OS.PlanRestore(c, backups, files)
 }
 
 // Verify is a value for RefoundConfig.Verify that accepts only a backup which a node with this Config can open:
@@ -45,7 +44,7 @@ func PlanRestore(c RefoundConfig, backups []Backup, files []string) (*Refounding
 // NewStateMachine must restore it. Pass the result on as it is, because a wrapper would hide the settings.
 func (c Config) Verify(b Backup, _ int64) StateMachine {
 	c.Groups = cmp.Or(c.Groups, 1)
-	build := recovery.Build{Settings: c.settings()}
+	build := datadir.Build{Settings: c.settings()}
 	if c.NewStateMachine == nil {
 		build.Err = errors.New("no state machine: set Config.NewStateMachine")
 	} else if int(b.Group) <= c.Groups {
@@ -80,12 +79,12 @@ func Restore(c RefoundConfig, backup io.Reader) (*Restored, error) {
 	if c.Dir == "" {
 		return nil, errors.New("engine: Dir is empty: name the new node's data directory")
 	}
-	stage, err := newdir.Begin(c.Dir)
+	stage, err := offline.BeginNewDir(c.Dir)
 	if err != nil {
 		return nil, fmt.Errorf("engine: %w", err)
 	}
 	defer stage.Close()
-	groups, files, end, err := backupfile.Extract(backup, stage.Scratch(), GroupsMax)
+	groups, files, end, err := offline.ExtractBackup(backup, stage.Scratch(), GroupsMax)
 	if err != nil {
 		return nil, fmt.Errorf("engine: %w", err)
 	}
@@ -112,7 +111,7 @@ func VerifyBackup(c RefoundConfig, backup io.Reader) (*Restored, error) {
 		return nil, fmt.Errorf("engine: %w", err)
 	}
 	defer os.RemoveAll(scratch)
-	groups, files, end, err := backupfile.Extract(backup, scratch, GroupsMax)
+	groups, files, end, err := offline.ExtractBackup(backup, scratch, GroupsMax)
 	if err != nil {
 		return nil, fmt.Errorf("engine: %w", err)
 	}

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/paxbench/paxbench/internal/base/huge"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // Buffer is a pooled, reference-counted byte buffer. Get returns it with one reference. Code that keeps a buffer beyond
@@ -101,9 +101,9 @@ func allocate(c int) *Buffer {
 	size := classSize(c)
 	n := slabBytes / size
 	if n < slabBuffersMin {
-		return &Buffer{b: huge.Make[byte](size)[:0], class: int8(c)}
+		return &Buffer{b: machine.MakeHuge[byte](size)[:0], class: int8(c)}
 	}
-	buffers, bytes := make([]Buffer, n), huge.Make[byte](n*size)
+	buffers, bytes := make([]Buffer, n), machine.MakeHuge[byte](n*size)
 	for i := range buffers {
 		b := &buffers[i]
 		b.b, b.class = bytes[i*size:i*size:(i+1)*size], int8(c)

@@ -3,7 +3,7 @@ package wire
 import (
 	"fmt"
 
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/internal/feature"
 )
 
 // A Directive is an instruction from the engine to its replicas. It travels through the log as a block without commands.

@@ -5,7 +5,7 @@ import (
 	"runtime/metrics"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/internal/feature"
 )
 
 // The fuzz targets check that untrusted bytes cannot make a decoder panic, read out of bounds, trust a false count or

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/internal/feature"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden vectors instead of comparing with them")

@@ -66,7 +66,7 @@ func (s Scope) String() string {
 	return fmt.Sprintf("Scope(%d)", uint8(s))
 }
 
-// LeaseStep is the type of a Lease message; see engine/paxos/lease.
+// LeaseStep is the type of a Lease message; see engine/internal/lease.
 type LeaseStep uint8
 
 const (

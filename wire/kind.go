@@ -3,7 +3,7 @@ package wire
 import (
 	"strconv"
 
-	"github.com/paxbench/paxbench/wire/plant"
+	"github.com/paxbench/paxbench/internal/plant"
 )
 
 // Kind is the type of a frame.

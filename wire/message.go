@@ -67,7 +67,7 @@ const pieceTail = 16
 //     Heartbeat has arrived.
 //   - Speed carries, in Data, how fast the sender would be as the leader; see engine/internal/handover.
 //   - Lease uses Step, Ballot, Life, Owner, Span and Promised. Slot identifies the leased resource. See
-//     engine/paxos/lease.
+//     engine/internal/lease.
 //
 // The Chosen field is the sender's chosen prefix. Prepare, Promise, Accepted, FastAccepted, Heartbeat, Probe,
 // HealRequest, HealReply, Back and Seen may carry the incarnations known to the sender. Value, Votes and Data point

@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/ops/admin"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/pflag"
 )
 

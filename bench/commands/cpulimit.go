@@ -8,9 +8,9 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/internal/experiment"
-	"github.com/paxbench/paxbench/internal/base/machine"
-	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/machine"
+	"github.com/paxbench/paxbench/internal/setting"
 )
 
 // checkCPULimit refuses an experiment if this process may not limit its nodes. Otherwise each run would fail on its own,

@@ -11,9 +11,9 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/experiment"
 	"github.com/paxbench/paxbench/bench/internal/report"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/machine"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )

@@ -7,7 +7,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/cluster"
-	"github.com/paxbench/paxbench/internal/base/setting"
+	"github.com/paxbench/paxbench/internal/setting"
 )
 
 // untimed is the time of a fault that was given without one, until scheduleFaults has chosen it.

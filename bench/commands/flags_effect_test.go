@@ -15,7 +15,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/experiment/systems"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/internal/cli"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/spf13/pflag"
 )
 
@@ -119,7 +119,7 @@ func otherValue(command string, f *pflag.Flag) string {
 // TestEveryFlagHasAnEffect walks the commands that make runs. Setting any of their flags must change what
 // the command would do, or produce a message that names the flag.
 func TestEveryFlagHasAnEffect(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	t.Chdir(t.TempDir())
 	if err := os.WriteFile("other", nil, 0o755); err != nil {
 		t.Fatal(err)
@@ -130,7 +130,7 @@ func TestEveryFlagHasAnEffect(t *testing.T) {
 		if !measures {
 			continue
 		}
-		if name != "run" && !testlong.Enabled() { // the other commands share most of its flags
+		if name != "run" && !testutil.LongEnabled() { // the other commands share most of its flags
 			continue
 		}
 		base := strings.Fields(name + " " + line + " --seed=1")

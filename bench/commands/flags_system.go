@@ -12,8 +12,8 @@ import (
 	"unicode"
 
 	"github.com/paxbench/paxbench/bench"
-	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/pflag"
 )
 

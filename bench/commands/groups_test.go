@@ -8,20 +8,19 @@ import (
 
 	"github.com/paxbench/paxbench/bench/internal/experiment"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/test/testbin"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // program is the path of the paxbench binary.
 var program string
 
-func TestMain(m *testing.M) { testbin.Main(m, &program) }
+func TestMain(m *testing.M) { testutil.MainWithBinary(m, &program) }
 
 // TestGroupsAreMeasured runs the groups command with real processes. It checks that every column of the result is
 // filled in and that a node comes back after each injected fault.
 func TestGroupsAreMeasured(t *testing.T) {
-	testlong.Only(t)
-	testlong.Slow(t)
+	testutil.Long(t)
+	testutil.Slow(t)
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "groups.json")
 	out, err := exec.Command(program, "groups", "--counts", "1,5", "--slices", "1", "--duration", "300ms", "--rest", "300ms",

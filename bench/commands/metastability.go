@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/internal/experiment"
-	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strconv"
 
 	"github.com/paxbench/paxbench/bench/internal/experiment"
-	"github.com/paxbench/paxbench/internal/base/units"
 	"github.com/paxbench/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/units"
 	"github.com/spf13/pflag"
 )
 

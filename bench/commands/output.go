@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 
 	"github.com/paxbench/paxbench/bench"
-	"github.com/paxbench/paxbench/internal/base/outfile"
 	"github.com/paxbench/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/userfile"
 )
 
 // A destination is an output file and the flag that named it.
@@ -30,12 +30,12 @@ func destinations(o *outputConfig, c *bench.Config) []destination {
 // before the run and not after it.
 func (a *app) checkOutputs(o *outputConfig, c *bench.Config) error {
 	if c.ProfileDir != "" {
-		if err := outfile.CheckDir(c.ProfileDir); err != nil {
+		if err := userfile.CheckOutputDir(c.ProfileDir); err != nil {
 			return cli.Usagef("--profile %s: %v", c.ProfileDir, err)
 		}
 	}
 	if c.Cluster != bench.Remote {
-		if err := outfile.CheckDir(c.DataDir); err != nil {
+		if err := userfile.CheckOutputDir(c.DataDir); err != nil {
 			return cli.Usagef("--data-dir %s: %v", c.DataDir, err)
 		}
 	}
@@ -48,7 +48,7 @@ func (a *app) checkOutputs(o *outputConfig, c *bench.Config) error {
 			return err
 		}
 		for _, other := range seen {
-			if outfile.Same(d.path, other.path) {
+			if userfile.Same(d.path, other.path) {
 				return cli.Usagef("--%s %s and --%s %s are the same file; use a separate file for each", other.flag,
 					other.path, d.flag, d.path)
 			}
@@ -78,7 +78,7 @@ func (a *app) checkOutputs(o *outputConfig, c *bench.Config) error {
 // goesTo reports whether w writes to the file at path.
 func goesTo(path string, w io.Writer) bool {
 	f, ok := w.(*os.File)
-	return ok && outfile.IsFile(path, f)
+	return ok && userfile.IsFile(path, f)
 }
 
 // check returns an error if the file cannot be written. A missing profile directory is fine, because the run creates
@@ -87,7 +87,7 @@ func (d destination) check() error {
 	if _, err := os.Stat(filepath.Dir(d.path)); d.flag == "profile" && errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err := outfile.Check(d.path); err != nil {
+	if err := userfile.CheckOutput(d.path); err != nil {
 		return cli.Usagef("--%s %s: %v", d.flag, d.path, err)
 	}
 	return nil
@@ -103,7 +103,7 @@ func checkRendered(file, format string, records []string) error {
 		return err
 	}
 	for _, r := range records {
-		if format != "json" && outfile.Same(file, r) {
+		if format != "json" && userfile.Same(file, r) {
 			return cli.Usagef("--output %s: it would replace the record %s; name another file", file, r)
 		}
 	}
@@ -149,14 +149,14 @@ func (a *app) writeTo(file string, encode func(io.Writer) error) error {
 	if err := encode(&b); err != nil {
 		return err
 	}
-	return outfile.Write(file, b.Bytes())
+	return userfile.Write(file, b.Bytes())
 }
 
 // writePlots writes SVG files, given by name, into dir.
 func writePlots(dir string, files map[string]string) error {
 	err := os.MkdirAll(dir, 0o755)
 	for name, svg := range files {
-		err = cmp.Or(err, outfile.Write(filepath.Join(dir, name), []byte(svg)))
+		err = cmp.Or(err, userfile.Write(filepath.Join(dir, name), []byte(svg)))
 	}
 	return err
 }

@@ -8,8 +8,8 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/units"
 	"github.com/paxbench/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/units"
 )
 
 // TestPlannedRuns checks what the runs of a command get from faults without a time, configuration files and --targets.

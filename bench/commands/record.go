@@ -11,10 +11,10 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/experiment"
 	"github.com/paxbench/paxbench/bench/internal/report"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/bounded"
-	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/render"
+	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/userfile"
 )
 
 // A record is the content of a result file: either a single run or an experiment. For an experiment that consists of
@@ -108,7 +108,7 @@ func writeRecord(w io.Writer, record any) error {
 	if err := render.WriteJSON(&b, record); err != nil {
 		return err
 	}
-	if b.Len() > bounded.MaxBytes || bounded.CheckJSON(b.Bytes()) != nil {
+	if b.Len() > userfile.MaxBytes || userfile.CheckJSON(b.Bytes()) != nil {
 		return render.WriteJSON(w, withoutRuns(record))
 	}
 	_, err := b.WriteTo(w)

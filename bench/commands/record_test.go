@@ -12,13 +12,13 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/experiment"
 	"github.com/paxbench/paxbench/bench/internal/report"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/bounded"
 	"github.com/paxbench/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/userfile"
 )
 
 // TestLargeRecordsStayReadable checks that the runs in an experiment's record never take it past the limit of its readers.
 func TestLargeRecordsStayReadable(t *testing.T) {
-	for items, kept := range map[int]bool{1: true, bounded.MaxItems: false} {
+	for items, kept := range map[int]bool{1: true, userfile.MaxItems: false} {
 		runs := []*result.Result{{Programs: make([]string, items)}}
 		for _, r := range []any{experiment.SweepOf(runs), &compare.Report{RecordsB: runs}, &experiment.GroupsRecord{Runs: runs}} {
 			file := filepath.Join(t.TempDir(), "record.json")
@@ -27,7 +27,7 @@ func TestLargeRecordsStayReadable(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := bounded.CheckJSON(text); err != nil || bytes.Contains(text, []byte(`"programs"`)) != kept {
+			if err := userfile.CheckJSON(text); err != nil || bytes.Contains(text, []byte(`"programs"`)) != kept {
 				t.Errorf("%T with %d items has %d bytes: %v", r, items, len(text), err)
 			}
 		}

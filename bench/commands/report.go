@@ -15,10 +15,10 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/experiment/systems"
 	"github.com/paxbench/paxbench/bench/internal/report"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/bounded"
-	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/render"
+	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/userfile"
 	"github.com/spf13/cobra"
 )
 
@@ -90,11 +90,11 @@ func (c *reportConfig) checkCount(n int) error {
 // readRecords reads all records in a file, which may hold several, as 'report --format json' writes them. The records
 // are named after name, and numbered if there is more than one.
 func readRecords(file, name string) ([]*record, error) {
-	text, err := bounded.ReadTextFile(file)
+	text, err := userfile.ReadTextFile(file)
 	if err != nil {
 		return nil, cli.Usagef("%v", err)
 	}
-	objects, err := bounded.SplitJSON(text)
+	objects, err := userfile.SplitJSON(text)
 	if err != nil {
 		if len(objects) > 0 {
 			file = fmt.Sprintf("%s: record %d", file, len(objects)+1)

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench"
-	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/setting"
 )
 
 // runTable returns the settings of a run, which package bench declares. All commands that start runs share them. A few

@@ -7,9 +7,9 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/internal/experiment"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/outfile"
-	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/userfile"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -82,7 +82,7 @@ so on. If one combination fails, the others still run.`,
 			}
 		}
 		a.RunFlags = c.runFlags
-		if err := outfile.CheckDir(p.Dir); err != nil {
+		if err := userfile.CheckOutputDir(p.Dir); err != nil {
 			return nil, cli.Usagef("--output %s: %v", p.Dir, err)
 		}
 		return p, nil

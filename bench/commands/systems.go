@@ -8,10 +8,10 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/internal/experiment/systems"
-	"github.com/paxbench/paxbench/internal/base/outfile"
-	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
+	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/userfile"
 	"github.com/spf13/cobra"
 )
 
@@ -180,7 +180,7 @@ Exit codes: 0 ok, 1 a run failed, 5 safety violated, 6 a run is invalid for anot
 		}
 		p.Flags = cli.Quoted(changedArgs(fs, func(name string) bool { return !slices.Contains(localFlags, name) }))
 		if plots := c.output.plots; plots != "" {
-			if err := outfile.CheckDir(plots); err != nil {
+			if err := userfile.CheckOutputDir(plots); err != nil {
 				return cli.Usagef("--plots %s: %v", plots, err)
 			}
 		}

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/bench"
-	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/setting"
 )
 
 // targetsTable returns the settings that load has and run lacks, for an experiment that can measure a running cluster.

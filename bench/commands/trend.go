@@ -10,10 +10,10 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/experiment"
 	"github.com/paxbench/paxbench/bench/internal/report"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/bounded"
-	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/render"
+	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/userfile"
 	"github.com/spf13/cobra"
 )
 
@@ -123,7 +123,7 @@ func recordFiles(paths []string) (files []string, err error) {
 	for _, path := range paths {
 		inside := []string{path}
 		if info, err := os.Stat(path); err == nil && info.IsDir() {
-			if inside, err = bounded.Files(path, ".json"); err != nil {
+			if inside, err = userfile.Files(path, ".json"); err != nil {
 				return nil, cli.Usagef("%v", err)
 			}
 		}

@@ -11,7 +11,7 @@ flags=("$@")
 dir=$(mktemp -d ./compare-demo.XXXXXX)
 trap 'rm -rf "$dir"' EXIT
 
-plant=$(go list ./wire/plant).preset
+plant=$(go list ./internal/plant).preset
 build() { go build -tags planted -ldflags "-X '$plant=$2'" -o "$dir/$1" ./cmd/paxbench; }
 build same ''
 cp "$dir/same" "$dir/base"

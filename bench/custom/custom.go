@@ -24,9 +24,9 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/workload"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/internal/faultdisk"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
@@ -96,7 +96,7 @@ func serve(c launch.ProgramNode, configure func(*engine.Config)) error {
 		configure(config)
 		settings := nodeconfig.Effective(c.Settings, &given, config)
 		hidden.In(config).Benchmark = true
-		hidden.In(config).NewObserver = func() health.Observer { return &observer{settings: &settings, counts: kv.NewNull()} }
+		hidden.In(config).NewObserver = func() adminapi.Observer { return &observer{settings: &settings, counts: kv.NewNull()} }
 	})
 	if err != nil {
 		return err

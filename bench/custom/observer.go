@@ -14,7 +14,7 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// observer implements health.Observer. It counts the commands, and answers the audit's queries, as kv.Null does.
+// observer implements adminapi.Observer. It counts the commands, and answers the audit's queries, as kv.Null does.
 type observer struct {
 	settings *nodeconfig.Settings // those that the node runs with
 	counts   *kv.Null

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // TestCollect checks that the fingerprint is filled in. With empty fields, results from different machines would look

@@ -9,7 +9,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // echoBytes is the size of the round-trip probe's message.

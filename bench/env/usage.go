@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/internal/machine"
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )

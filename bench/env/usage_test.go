@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/prometheus/procfs"
 )
 
@@ -36,7 +36,7 @@ func TestUsableCores(t *testing.T) {
 // TestOwnProcesses checks that a child's CPU time counts as our own, even after the child has exited. Otherwise the
 // benchmark would mistake its own nodes for background load.
 func TestOwnProcesses(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	if span := (Usage{busy: time.Hour, cores: 2}).Since(Usage{cores: 2}); span.Others != 0 {
 		t.Errorf("this process is not in /proc, so Others should be 0: %+v", span)
 	}

@@ -7,13 +7,13 @@ import (
 	"os"
 	"sync"
 
-	"github.com/paxbench/paxbench/internal/base/buildinfo"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // Version returns the source version recorded in this binary. It does not consult the working directory, which may be a
 // different checkout. version is empty unless the binary was built from a released module or a tagged commit. All
 // results are empty if the binary has no build information; 'go run' records it only with -buildvcs=true.
-func Version() (version, revision string, modified bool) { return buildinfo.Version() }
+func Version() (version, revision string, modified bool) { return machine.BuildVersion() }
 
 // Build returns a hash of the running executable, or "" if it cannot be read. Unlike Version, it tells apart builds with
 // different uncommitted changes, and builds without version information.

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // counted is a target that records the time and size of each submitted block.
@@ -37,7 +37,7 @@ func (c *counted) ops() (n int) {
 // (the contender) must submit only at the same moment as the first, and never a larger block. The load must also end
 // normally.
 func TestConflictShare(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	for _, share := range []float64{0, 0.02, 0.1, 0.5, 1} {
 		targets := make([]*counted, 4)
 		var out *Result

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // driver is one client of the load. It belongs to its worker's goroutine; other goroutines touch only its submissions.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -53,7 +53,7 @@ func auditGroups(t *testing.T, l *Ledger, groups []*fakeCluster) *Findings {
 // TestGroups checks that each command goes to its key's group, that the audit keeps groups apart even though their
 // session and slot numbers overlap, and that it detects data lost by a single group.
 func TestGroups(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	for _, c := range []Config{
 		{Clients: 3, Inflight: 40, Ops: 20_000, Seed: 1, Keys: 100},
 		{Clients: 3, Inflight: 40, Ops: 20_000, Seed: 1, Keys: 100, API: APICall},
@@ -98,7 +98,7 @@ func TestGroups(t *testing.T) {
 // TestGroupsKeepTheirBlocks checks that blocks stay large with several groups. They would shrink to single commands if
 // each group's completions were immediately replaced by commands spread over all groups.
 func TestGroupsKeepTheirBlocks(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		groups := fakeGroups(KV, 8)
 		for i, g := range groups {

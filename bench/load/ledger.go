@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestMergeIsLossless checks that packing and merging several histograms gives exactly the same buckets as recording
@@ -48,7 +48,7 @@ func TestMergeIsLossless(t *testing.T) {
 // TestPartsAreTheWhole checks that a load split into parts gives the same result as a single process. It would catch
 // operations that are generated twice or not at all, misaligned clocks, and writes missing from the merged ledger.
 func TestPartsAreTheWhole(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	for _, sm := range []SM{Null, KV} {
 		c := Config{
 			Clients: 5, Inflight: 100, Rate: 3000, Arrival: Poisson, Warmup: time.Second, Duration: 4 * time.Second,

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestSwapLosesNothing swaps out the interval statistics while a worker is recording. If the handoff lost a count, the
@@ -194,7 +194,7 @@ func TestGeneratorTooSlow(t *testing.T) {
 
 // TestRunLeavesNothing checks that Run leaks no goroutines.
 func TestRunLeavesNothing(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	before := runtime.NumGoroutine()
 	for range 20 {
 		if _, err := Run(context.Background(), Config{Clients: 2, SM: Null, Rate: 1000, Ops: 10},

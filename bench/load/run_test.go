@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // virtual runs a load against a fake cluster in virtual time, where sleeping is free and all times are exact.
@@ -211,7 +211,7 @@ func TestOpsExact(t *testing.T) {
 // TestWindowEndsWithOps checks that the window ends early when Ops is reached before Duration. Otherwise a longer
 // --duration would lower the reported throughput. If Duration ends the load, the window must cover all of it.
 func TestWindowEndsWithOps(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	for _, c := range []Config{
 		{Clients: 2, Inflight: 10, Ops: 20_000, Duration: 100 * time.Second},
 		{Clients: 2, Inflight: 100, Rate: 20_000, Ops: 20_000, Warmup: time.Second, Duration: 100 * time.Second},
@@ -289,7 +289,7 @@ func TestSaturationIsFlagged(t *testing.T) {
 // TestBursts checks that a burst multiplies the rate during its period and nowhere else. It also checks that operations
 // that wait longer than Patience are counted as expired instead of being sent late.
 func TestBursts(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	for _, arrival := range []Arrival{Uniform, Poisson} {
 		r, _ := virtual(t, Null, time.Millisecond, Config{
 			Clients: 3, Inflight: 1000, Rate: 2000, Arrival: arrival, Warmup: time.Second, Duration: 10 * time.Second,
@@ -431,7 +431,7 @@ func TestDrainEnds(t *testing.T) {
 
 // TestReads checks that reads share Inflight with writes, occur in the configured ratio, and have their own histogram.
 func TestReads(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	for _, c := range []Config{
 		{Clients: 2, Inflight: 16, Duration: time.Second, Reads: 0.25, Keys: 100},
 		{Clients: 2, Inflight: 16, Duration: time.Second, Reads: 0.25, Keys: 100, ReadMode: ReadLog},

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/paxbench/paxbench/engine/client"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 

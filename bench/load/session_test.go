@@ -12,7 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -51,7 +51,7 @@ func dial(ctx context.Context, addr string, c Config) (targets []Target, err err
 // TestAgainstEngine runs loads end to end, through the client library and a real node, and audits the result. If the
 // adapter passed on a wrong sequence number, slot or status, the audit would fail.
 func TestAgainstEngine(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	for _, c := range []Config{
 		{SM: Null, Inflight: 2000, Ops: 50_000},
 		{SM: Null, Inflight: 200, Ops: 5_000, API: APICall},
@@ -96,7 +96,7 @@ func TestAgainstEngine(t *testing.T) {
 // TestNodeDies checks that a run ends when the node dies under load, and that every operation in flight is accounted
 // for as unknown or failed.
 func TestNodeDies(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	addr, node := realNode(t, Null)
 	c := Config{SM: Null, Clients: 2, Inflight: 1000, Duration: 700 * time.Millisecond, Drain: 500 * time.Millisecond}
 	targets, err := dial(t.Context(), addr, c)

@@ -7,14 +7,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestSettle checks that measurement starts only after two consecutive seconds with similar throughput, even if the
 // target stalls during the warm-up, and that all times are relative to that start. If Settle runs out first, the result
 // must say so. Otherwise the run would measure start-up effects.
 func TestSettle(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	for _, c := range []struct {
 		stall   [2]time.Duration
 		rate    float64

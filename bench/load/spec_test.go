@@ -9,7 +9,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestParseSizes checks that valid specs give the right distribution and that errors name the flag. A misparsed spec
@@ -150,7 +150,7 @@ func chi2(observed []uint64, expected []float64) (sum float64) {
 // skew it by a few percent, which no other test would notice. The test uses a fixed seed and a chi-square test at a
 // significance level of roughly 1e-6.
 func TestZipfMatchesAnalytic(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	const draws = 300_000
 	for _, theta := range []float64{0.1, 0.5, 0.99, 1, 1 + 1e-10, 1.2, 3} {
 		for _, n := range []int{1, 2, 3, 100, 1000} {

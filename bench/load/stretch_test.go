@@ -3,13 +3,13 @@ package load
 import (
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestStretches adds many intervals and checks that the resulting Stretch values leave no gaps in time and keep every
 // sample, even after they are merged in pairs. A gap or a lost sample would go unnoticed in a chart.
 func TestStretches(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	for _, n := range []int{1, 9, 10, 11, 640, 641, 650, 1281, 10_000} {
 		var s stretches
 		const width = int64(100e6)

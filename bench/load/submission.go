@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/paxbench/paxbench/engine/history"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -3,7 +3,7 @@ package load
 import (
 	"time"
 
-	"github.com/paxbench/paxbench/bench/internal/alarm"
+	"github.com/paxbench/paxbench/internal/clock"
 )
 
 // worker is a goroutine that drives some of the clients.
@@ -11,7 +11,7 @@ type worker struct {
 	run             *run
 	drivers         []*driver
 	inbox           inbox
-	alarm           alarm.Alarm
+	alarm           clock.Alarm
 	rec             *recorder
 	historyRecorder *historyRecorder // nil if no history is recorded
 
@@ -48,9 +48,9 @@ func newWorker(r *run, number, workers int, targets []Target) *worker {
 // loop runs until the worker's clients have issued and completed all operations, or until the run is aborted.
 func (w *worker) loop() {
 	if w.run.config.timers {
-		w.alarm = alarm.NewTimer(w.inbox.poke)
+		w.alarm = clock.NewTimerAlarm(w.inbox.poke)
 	} else {
-		w.alarm = alarm.New(w.inbox.poke)
+		w.alarm = clock.NewAlarm(w.inbox.poke)
 	}
 	defer w.alarm.Close()
 	for {

@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/paxbench/paxbench/engine/workload"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 // This file drives a workload.Workload. Its commands travel in blocks like any others. Each of its queries is a

@@ -18,8 +18,8 @@ import (
 	"github.com/paxbench/paxbench/bench/peers/node"
 	"github.com/paxbench/paxbench/bench/peers/peer"
 	"github.com/paxbench/paxbench/bench/proxy"
-	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/base/ports"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/netutil"
 )
 
 const (
@@ -66,7 +66,7 @@ func procs(e peer.Engine, replicas int, single bool) int {
 type cluster struct {
 	config    clusterConfig
 	dir       string
-	ports     []*ports.Port
+	ports     []*netutil.Port
 	links     *proxy.Mesh // nil unless config.Delay is set
 	processes []*process
 	acked     uint64 // number of acknowledged write commands
@@ -100,7 +100,7 @@ func startCluster(ctx context.Context, c clusterConfig) (_ *cluster, err error) 
 	var addrs []string
 	var ids []int
 	for i := range c.Replicas {
-		p, err := ports.ReservePort()
+		p, err := netutil.ReservePort()
 		if err != nil {
 			return nil, err
 		}

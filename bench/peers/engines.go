@@ -6,7 +6,6 @@ import (
 
 	"github.com/paxbench/paxbench/bench/peers/baseline"
 	"github.com/paxbench/paxbench/bench/peers/dragonboat"
-	"github.com/paxbench/paxbench/bench/peers/etcdraft"
 	"github.com/paxbench/paxbench/bench/peers/hashicorp"
 	"github.com/paxbench/paxbench/bench/peers/paxos"
 	"github.com/paxbench/paxbench/bench/peers/peer"
@@ -15,7 +14,7 @@ import (
 // engines returns all engines in the comparison, starting with paxbench.
 func engines() []peer.Engine {
 	return []peer.Engine{
-		paxos.Engine(), paxos.ClientEngine(), etcdraft.Engine(), etcdRaft37(), hashicorp.Engine(),
+		paxos.Engine(), paxos.ClientEngine(), etcdRaft36(), etcdRaft37(), hashicorp.Engine(),
 		dragonboat.Engine(1, dragonboat.Tan), dragonboat.Engine(1, dragonboat.Pebble),
 		dragonboat.Engine(16, dragonboat.Tan), dragonboat.Engine(16, dragonboat.Pebble), baseline.Pipe(), baseline.Echo(),
 	}

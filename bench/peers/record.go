@@ -15,8 +15,7 @@ import (
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/internal/peerstable"
 	"github.com/paxbench/paxbench/bench/peers/peer"
-	"github.com/paxbench/paxbench/internal/base/bounded"
-	"github.com/paxbench/paxbench/internal/base/outfile"
+	"github.com/paxbench/paxbench/internal/userfile"
 )
 
 // The record types are defined in the main module, which also renders them as tables.
@@ -39,7 +38,7 @@ func newSample(round int, engine string, at int, r peer.Result, used usage) samp
 }
 
 func readRecord(path string) (*record, error) {
-	b, err := bounded.ReadFile(path)
+	b, err := userfile.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
@@ -121,9 +120,9 @@ func checkOutput(path string) error {
 	if path != "" {
 		dir = filepath.Dir(path)
 	}
-	err := outfile.CheckDir(dir)
+	err := userfile.CheckOutputDir(dir)
 	if _, missing := os.Stat(dir); err == nil && path != "" && missing == nil {
-		err = outfile.Check(path)
+		err = userfile.CheckOutput(path)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: --output %s: %w", errUsage, path, err)
@@ -139,7 +138,7 @@ func writeJSON(path string, v any) error {
 	if err != nil {
 		return err
 	}
-	return outfile.Write(path, append(b, '\n'))
+	return userfile.Write(path, append(b, '\n'))
 }
 
 // finish completes a record, writes it, and prints its tables. err is the error that ended the measurement, if any. The

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/paxbench/paxbench/bench/internal/alarm"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/clock"
 )
 
 // chunk is the data from one read, together with its earliest delivery time. It is empty at the end of a stream.
@@ -57,7 +57,7 @@ type flow struct {
 
 	// The remaining fields belong to the writer.
 	taken     []chunk
-	alarm     alarm.Alarm // nil until the first delay; Go's timers would add up to a millisecond to each
+	alarm     clock.Alarm // nil until the first delay; Go's timers would add up to a millisecond to each
 	rang      chan struct{}
 	lostBytes bool // bytes were discarded, so the stream must not continue
 	broken    bool // the receiver is gone, so the rest of the stream is dropped
@@ -220,7 +220,7 @@ func (f *flow) wait(at time.Time, changed <-chan struct{}) bool {
 	for at.IsZero() || time.Until(at) > 0 {
 		if !at.IsZero() {
 			if f.alarm == nil {
-				f.alarm = alarm.New(func() { await.Offer(f.rang, struct{}{}) })
+				f.alarm = clock.NewAlarm(func() { await.Offer(f.rang, struct{}{}) })
 			}
 			f.alarm.Set(time.Until(at))
 		}

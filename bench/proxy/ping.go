@@ -6,8 +6,8 @@ import (
 	"net"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // pingPause keeps the cost of RoundTrip below a hundredth of a core.

@@ -1,6 +1,6 @@
 package result
 
-import "github.com/paxbench/paxbench/internal/base/units"
+import "github.com/paxbench/paxbench/internal/units"
 
 // Duration formats nanoseconds with three significant digits and a unit, as in "987 ns", "12.3 µs" or "2.00 s". It uses
 // minutes from 10 minutes up, and formats Never as "never" and NoAnswer as "no answer".

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/paxbench/paxbench/internal/base/bounded"
 	"github.com/paxbench/paxbench/internal/render"
+	"github.com/paxbench/paxbench/internal/userfile"
 )
 
 // MarshalJSON implements json.Marshaler. If the run violated safety, it writes zeros for the performance numbers and
@@ -45,11 +45,11 @@ func orEmpty[T any](s []T) []T {
 // the schema. It rejects input that is larger than 64 MiB or nested more than 32 levels deep. It corrects
 // the recovery times of old records, which can precede the end of the outage.
 func Decode(src io.Reader) (*Result, error) {
-	text, err := bounded.ReadText(src)
+	text, err := userfile.ReadText(src)
 	if err != nil {
 		return nil, fmt.Errorf("result: %w", err)
 	}
-	if err := bounded.CheckJSON(text); err != nil {
+	if err := userfile.CheckJSON(text); err != nil {
 		return nil, notRecorded(err)
 	}
 	// Check the version first, because a field may have a different type in a later schema.
@@ -89,11 +89,11 @@ func notRecorded(err error) error {
 // DecodeAll reads consecutive results until the end of src, with the same limits as Decode. It returns an error if
 // there are none. A record of `run --rounds` yields the result of each round.
 func DecodeAll(src io.Reader) (all []*Result, err error) {
-	text, err := bounded.ReadText(src)
+	text, err := userfile.ReadText(src)
 	if err != nil {
 		return nil, fmt.Errorf("result: %w", err)
 	}
-	objects, err := bounded.SplitJSON(text)
+	objects, err := userfile.SplitJSON(text)
 	if err != nil {
 		return nil, fmt.Errorf("record %d: %w", len(objects)+1, notRecorded(err))
 	}

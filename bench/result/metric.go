@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/bench/reason"
-	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/units"
 )
 
 // Metric declares a figure of a run. Tables, plots, objectives, gates, trends and exports all read this declaration.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/load"
-	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/units"
 )
 
 // SLO is a service-level objective. Result.Check fills in the measured value and whether the objective was met.

@@ -24,7 +24,7 @@ import (
 	"github.com/paxbench/paxbench/bench/systems/internal/etcd"
 	"github.com/paxbench/paxbench/bench/systems/internal/nats"
 	"github.com/paxbench/paxbench/bench/systems/internal/zookeeper"
-	"github.com/paxbench/paxbench/internal/base/ports"
+	"github.com/paxbench/paxbench/internal/netutil"
 )
 
 var systems = []system.System{etcd.System{}, nats.System{}, &zookeeper.System{}}
@@ -376,7 +376,7 @@ func startNode(t *testing.T, s system.System, edit func(*system.Command, system.
 }
 
 func freeAddr(t *testing.T) string {
-	port, err := ports.ReservePort()
+	port, err := netutil.ReservePort()
 	must(t, err)
 	t.Cleanup(port.Release)
 	return port.Addr

@@ -17,7 +17,7 @@ import (
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/internal/faultdisk"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -124,7 +124,7 @@ func checkRestored(t *testing.T, file string, keys []string) {
 // leader acknowledged, although the new leader may not have applied them yet. The test slows down fsync to widen that
 // window.
 func TestBackupAfterFailover(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := founders(t, 3, 3)
 	for id := range wire.NodeID(3) {

@@ -5,13 +5,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestCommandsAgreeOnCluster covers a member that has lost its data and bootstrapped on its own, so that it leads at the
 // member's address. No command may choose it, and none may act once only one of the other two nodes is left.
 func TestCommandsAgreeOnCluster(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := founders(t, 3, 3)
 	c.start(1, "--bootstrap")
@@ -23,7 +23,7 @@ func TestCommandsAgreeOnCluster(t *testing.T) {
 		code, out, errs := spawn(t, strings.Fields(args)...)
 		return code, out + errs
 	}
-	await(t, "status names the lone node", func() bool {
+	waitUntil(t, "status names the lone node", func() bool {
 		code, out := run("status")
 		return code == exitAttention && strings.Contains(out, "node 3 at "+c.addrs[3]+" belongs to another cluster")
 	})

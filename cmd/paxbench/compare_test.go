@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // runCompareProcess runs "paxbench compare" on one-node clusters with runWatched.
@@ -25,7 +25,7 @@ func runCompareProcess(t *testing.T, program, mark string, at func(*os.Process),
 // TestCompareRebuilt checks that a comparison keeps using the original binaries if they are overwritten while it runs.
 // A result that mixed runs of two different builds would describe neither.
 func TestCompareRebuilt(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	long(t)
 	t.Parallel()
 	dir := t.TempDir()
@@ -50,7 +50,7 @@ func TestCompareRebuilt(t *testing.T) {
 // TestCompareInterrupted checks that ^C ends a comparison early with a partial result. The test would time out if all
 // 1000 pairs ran.
 func TestCompareInterrupted(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	// A pair that is left out is logged too. Only the next number shows that there is a result.
 	code, out, errs := runCompareProcess(t, program, "pair 2:", func(p *os.Process) { p.Signal(os.Interrupt) },

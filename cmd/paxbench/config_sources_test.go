@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/base/bounded"
+	"github.com/paxbench/paxbench/internal/userfile"
 )
 
 // TestRunConfigInOtherCommands checks that a setting of run that does not suit another command is refused clearly,
@@ -30,7 +30,7 @@ func TestRunConfigInOtherCommands(t *testing.T) {
 // TestLimitVariableIsKnown checks that the variable that raises the input limits is not reported as ignored.
 func TestLimitVariableIsKnown(t *testing.T) {
 	t.Parallel()
-	if _, _, errs := call([]string{bounded.LimitVariable + "=128"}, "version"); errs != "" {
+	if _, _, errs := call([]string{userfile.LimitVariable + "=128"}, "version"); errs != "" {
 		t.Errorf("unexpected warning: %s", errs)
 	}
 }

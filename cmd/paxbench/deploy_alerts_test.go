@@ -8,14 +8,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestDeployedAlertsSeeMissingPods checks that an alert fires when pods disappear, even though Prometheus then stops
 // scraping them instead of marking them as down. No alert may fire for a member that was removed on purpose. Replicas that
 // diverge must raise an alert too. A healthy neighbour must hide nothing, even if it has the same cluster ID.
 func TestDeployedAlertsSeeMissingPods(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	if _, err := exec.LookPath("promtool"); err != nil {
 		t.Skip("SKIPPED: no promtool on this machine: 'apt install prometheus' has it")

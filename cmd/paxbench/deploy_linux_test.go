@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // network simulates several machines as network namespaces on one bridge. They resolve names through a shared hosts
@@ -136,7 +136,7 @@ func (n *network) waitHealthy(target string) {
 //   - a node that restarts at a new IP address, as pods do, is found again;
 //   - a node stops well within the grace period.
 func TestDeployedCommandLines(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	if _, err := exec.LookPath("ip"); err != nil {
 		t.Skip("SKIPPED: no 'ip' on this machine: 'apt install iproute2' has it")
 	}
@@ -205,7 +205,7 @@ func TestDeployedCommandLines(t *testing.T) {
 // in another namespace can then reach every node. Such a client resolves only POD.SERVICE.NAMESPACE.svc. A cluster
 // whose log holds the short names needs the manual's command too.
 func TestOtherNamespace(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	if _, err := exec.LookPath("ip"); err != nil {
 		t.Skip("SKIPPED: no 'ip' on this machine: 'apt install iproute2' has it")
 	}

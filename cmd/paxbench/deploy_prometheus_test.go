@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -84,7 +84,7 @@ func dashboardQueries(t *testing.T) map[string]string {
 // scrapes a cluster that has lost a node. This catches misspelled metric names. Prometheus does not report them as
 // errors: the panel just stays empty, and the alert never fires.
 func TestDeployedMonitoring(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	for _, name := range []string{"prometheus", "promtool"} {
 		if _, err := exec.LookPath(name); err != nil {

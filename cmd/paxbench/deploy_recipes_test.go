@@ -14,7 +14,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -59,7 +59,7 @@ func (c *memberCluster) waitHealthy() {
 // kubectl. With a missing or damaged backup, a recipe must fail and leave the nodes on their old data. With a good one,
 // it must keep the old data too, and the deployment's command line must start a cluster with every acknowledged write.
 func TestDocumentedRestore(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	old := bootstrapThree(t, 3)
 	l := old.load()
@@ -140,7 +140,7 @@ func TestDocumentedRestore(t *testing.T) {
 // TestDocumentedReplacement replaces a node under Kubernetes as the manual says, and plays the part of kubectl. The pod
 // must come back as a member with a new ID at its old address, and no acknowledged write may be lost.
 func TestDocumentedReplacement(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	const heading = "**Replacing a node.**"
 	d, c := readDeployment(t, "kubernetes.yaml"), founders(t, 3, 3)

@@ -14,7 +14,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // deployment describes how one of the files in deploy/ starts the nodes of a cluster.
@@ -210,7 +210,7 @@ func TestDeployedUnit(t *testing.T) {
 // TestDeployedUnitAllowsEnough checks that the systemd unit's SystemCallFilter allows every system call that a node
 // makes. A forbidden call would kill the node, possibly as late as its first snapshot.
 func TestDeployedUnitAllowsEnough(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	for _, name := range []string{"systemd-analyze", "strace"} {
 		if _, err := exec.LookPath(name); err != nil {

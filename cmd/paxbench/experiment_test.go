@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestScenarioUsage checks that the experiment commands reject invalid arguments before they start, because an
@@ -87,7 +87,7 @@ func smallLoad(t *testing.T, more ...string) []string {
 // TestScenarios runs compare, sweep and search with real clusters. The packages' own tests use fake runs, so they
 // cannot show that the parts work together.
 func TestScenarios(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	for _, pairs := range []string{"--slices=0", "--slices=2"} {
 		code, out, errs := spawn(t, append([]string{"compare", "--a", "", "--b", "--window 8", "--rounds", "1",
@@ -139,7 +139,7 @@ func TestScenarios(t *testing.T) {
 // TestFailover runs the failover command, which kills a real leader twice, and checks that both failovers are measured
 // and no write is lost.
 func TestFailover(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	code, out, errs := spawn(t, "failover", "--kills", "2", "--down", "500ms", "--gap", "1s", "--rate", "300",
 		"--clients", "2", "--keys", "200", "--warmup", "200ms",
@@ -168,7 +168,7 @@ func TestFailover(t *testing.T) {
 // TestSplitBrainHasTwoLeaders runs the scenario on real processes. A partition alone gives no two leaders, because the
 // old one steps down first.
 func TestSplitBrainHasTwoLeaders(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	code, out, errs := spawn(t, "scenario", "split-brain", "--mode", "multi", "--rate", "200", "--no-probe",
 		"--allow-tmpfs", "--data-dir", t.TempDir())

@@ -13,14 +13,14 @@ import (
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestServeAtFileLimit checks how a node handles the limit on open files. It must reject new clients before they use
 // up its file descriptors. If it runs out anyway, it must log the cause and resume once descriptors are available,
 // instead of exiting as it does on a disk failure.
 func TestServeAtFileLimit(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	addr := freeAddrs(t, 1)[0]
 	s := startServer(t, serveArgs(1, filepath.Join(t.TempDir(), "data"), "1="+addr, "--bootstrap")...)

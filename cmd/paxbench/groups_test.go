@@ -10,7 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -36,8 +36,8 @@ func (c *memberCluster) leads(id wire.NodeID, groups int) map[wire.NodeID]int {
 	return n
 }
 
-// await polls until ok returns true. It fails the test after two minutes.
-func await(t *testing.T, what string, ok func() bool) {
+// waitUntil polls until ok returns true. It fails the test after two minutes.
+func waitUntil(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); !ok(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
@@ -50,7 +50,7 @@ func await(t *testing.T, what string, ok func() bool) {
 // and that each key stays in the group it was written to. A node must refuse to start with a different number of
 // groups, because it would look for keys in the wrong group.
 func TestServeGroups(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	const groups = 6
 	c := founders(t, 3, 3)
@@ -58,7 +58,7 @@ func TestServeGroups(t *testing.T) {
 		c.start(id+1, "--bootstrap", "--groups", "6")
 	}
 	even := func() bool { n := c.leads(1, groups); return n[1] == 2 && n[2] == 2 && n[3] == 2 }
-	await(t, "each node leads a third", even)
+	waitUntil(t, "each node leads a third", even)
 
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
@@ -93,9 +93,9 @@ func TestServeGroups(t *testing.T) {
 			t.Errorf("--groups %s: exit %d\n%s", other, code, errs)
 		}
 	}
-	await(t, "the other nodes lead all groups", func() bool { n := c.leads(1, groups); return n[1]+n[3] == groups })
+	waitUntil(t, "the other nodes lead all groups", func() bool { n := c.leads(1, groups); return n[1]+n[3] == groups })
 	c.start(2, "--groups", "6")
-	await(t, "each node leads a third again", even)
+	waitUntil(t, "each node leads a third again", even)
 	each(func(g wire.GroupID, cl *client.Client) {
 		for _, k := range keys {
 			r, err := cl.Query(ctx, kv.AppendQueryGet(nil, []byte(k)), wire.QueryLinearizable)
@@ -120,7 +120,7 @@ func TestServeGroups(t *testing.T) {
 // TestMoveOfGroupLeader moves a node that already leads a group from its new address. That group still lists the old
 // address, where the command would look for its leader in vain.
 func TestMoveOfGroupLeader(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := founders(t, 4, 3)
 	there := c.addrs[4]
@@ -149,7 +149,7 @@ func TestMoveOfGroupLeader(t *testing.T) {
 // TestVoterOutsideGroup1 removes a node from group 1 only, and lets it lead group 2. Status must neither report an outage
 // nor deny that the node is a member, which would invite stopping it. It must still report a real outage of group 2.
 func TestVoterOutsideGroup1(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := founders(t, 3, 3)
 	for id := range wire.NodeID(3) {
@@ -179,7 +179,7 @@ func TestVoterOutsideGroup1(t *testing.T) {
 // TestMembersOfAllGroups checks, with real processes, that status reports a membership change that reached only some
 // groups, and that repeating the command completes it. It also checks that backup and restore preserve every group.
 func TestMembersOfAllGroups(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	const groups = 5
 	c := founders(t, 4, 3)

@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // inLab runs a shell script beside the hosts of bench/lab.sh, and checks that its output matches every pattern. In the
@@ -39,7 +39,7 @@ func inLab(t *testing.T, script string, patterns ...string) {
 			for _ in $(seq 200); do [ -z "$(left)" ] && echo nothing is left && return; sleep 0.1; done
 			left
 		}
-		await() { until grep -qs "$1" log; do kill -0 $! || exit; sleep 0.02; done; }
+		waitUntil() { until grep -qs "$1" log; do kill -0 $! || exit; sleep 0.02; done; }
 		`+script, program)
 	cmd.Dir, cmd.Env = t.TempDir(), append(plainEnv(os.Environ()), "NO_COLOR=1")
 	out, err := cmd.CombinedOutput()
@@ -56,7 +56,7 @@ func inLab(t *testing.T, script string, patterns ...string) {
 // TestHostsSurviveFaults checks that a run over ssh, with two load hosts, keeps every write through a partition and a
 // power loss. The power loss must show as an outage of at least its own length.
 func TestHostsSurviveFaults(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	inLab(t, `(run --load-hosts l1,l2 --duration 3s --fault partition:leader@100ms+500ms --fault power-loss@1200ms+300ms)
 		rm -rf paxbench-data # a busy machine makes the run invalid, which keeps the logs
 		clean`,
@@ -66,20 +66,20 @@ func TestHostsSurviveFaults(t *testing.T) {
 
 // TestPowerLossTearsLargeWrites checks that a cluster comes back by itself when its nodes lose power within a write.
 func TestPowerLossTearsLargeWrites(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	inLab(t, `(run --duration 2s --value-size 16KiB --fault power-loss@500ms+100ms)`, `SAFETY +ok`, `torn writes`)
 }
 
 // TestPowerLossFindsMissingFsync checks that the power loss is real: without fsync, it must lose acknowledged writes.
 func TestPowerLossFindsMissingFsync(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	inLab(t, `(run --duration 1500ms --fsync never --fault power-loss@500ms+100ms)`, `SAFETY +VIOLATED.* lost`)
 }
 
 // TestHostsAfterKill checks that kill -9 of a run with a frozen disk leaves nothing, and that a run which loses a host
 // reports that and still audits the other nodes.
 func TestHostsAfterKill(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	inLab(t, `(run --duration 60s --fault stall-disk@100ms+50s) >log 2>&1 &
 		await injected; kill -9 $!; clean; rm log
 		(run --duration 60s) >log 2>&1 &
@@ -90,7 +90,7 @@ func TestHostsAfterKill(t *testing.T) {
 // TestAbortWhileFrozen checks that a run thaws a stalled disk when another node's exit aborts it. Otherwise it would
 // wait forever for a process that cannot die.
 func TestAbortWhileFrozen(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	inLab(t, `(run --duration 60s --fault stall-disk:node1@100ms+50s) >log 2>&1 &
 		await injected; sleep 0.2
 		for p in $(ip netns pids h2); do grep -qs with-parent /proc/$p/cmdline && kill -9 $p; done

@@ -8,10 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
-	"github.com/paxbench/paxbench/internal/test/testrelease"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -66,9 +65,9 @@ func TestJoinVia(t *testing.T) {
 // TestUpgradeWithJoinVia checks that a node joins a released cluster by address, and that the members stay readable for
 // that release until the level rises. Afterwards, its commands must still work as clients.
 func TestUpgradeWithJoinVia(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
-	c := &upgradeCluster{memberCluster: founders(t, 10, 3), old: testrelease.Build(t, testrelease.Last)}
+	c := &upgradeCluster{memberCluster: founders(t, 10, 3), old: testutil.BuildRelease(t, testutil.Last)}
 	l := c.bootstrapOld()
 	c.startWithoutPeers("[1 2 3 4]", 4, "--join-via", c.addrs[1])
 	c.lead(4)
@@ -93,7 +92,7 @@ func TestUpgradeWithJoinVia(t *testing.T) {
 // TestOneCommandLine gives each node one command line, and only the first node the settings. The lines must bootstrap one
 // cluster, and never a second, and the settings must survive an outage, a lost disk and a restore.
 func TestOneCommandLine(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := founders(t, 3, 0)
 	start := func(id wire.NodeID, more ...string) {

@@ -11,7 +11,7 @@ import (
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -60,7 +60,7 @@ func (c rawKV) await(what string, ok func(kv.Stats) bool) {
 // A full store must refuse only growth, and deleting and compacting must make space again. A time to live must
 // survive a backup, and a purged version must not return.
 func TestKVQuotaAndCompaction(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := founders(t, 1, 1)
 	c.start(1, "--bootstrap", "--store", "disk", "--kv-quota", "100", "--kv-http", "127.0.0.1:0")

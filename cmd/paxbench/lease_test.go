@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestReadsByLease checks that a leader does not serve stale reads after its lease has expired. Half of the operations
@@ -12,7 +12,7 @@ import (
 // peers but not from its clients, or killed. The history must be linearizable. Some reads must have used the lease, or
 // the run would prove nothing.
 func TestReadsByLease(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	for _, fault := range []string{"", "pause:leader@500ms+1s", "partition:leader@500ms+1s",
 		"kill:leader@500ms+700ms"} {

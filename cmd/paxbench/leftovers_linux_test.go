@@ -11,14 +11,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestLeftoversOffered checks that a run reports the data directory that a killed run left behind, which can take
 // hundreds of megabytes, and prints the command that removes it. On a terminal the run must offer to remove the
 // directory, and do so only if the user answers yes.
 func TestLeftoversOffered(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	data := t.TempDir()
 	kill := func() string {

@@ -5,11 +5,8 @@ package main
 
 import (
 	"os"
-	"slices"
 
 	"github.com/paxbench/paxbench/bench/commands"
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/kv"
-	"github.com/paxbench/paxbench/cmd/paxbench/internal/simulate"
 	"github.com/paxbench/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/ops"
 	"github.com/spf13/cobra"
@@ -25,8 +22,8 @@ func execute(a *cli.App, args []string) int { return a.Execute(newRoot(a), args)
 func newRoot(a *cli.App) *cobra.Command {
 	root := a.NewRoot(
 		cli.Group{Title: "Measure:", Commands: commands.All(a)},
-		cli.Group{Title: "Operate a cluster:", Commands: slices.Insert(ops.Commands(a), 1, kv.Command(a))},
-		cli.Group{Commands: []*cobra.Command{simulate.Command(a), commands.FaultHelp()}})
+		cli.Group{Title: "Operate a cluster:", Commands: ops.Commands(a)},
+		cli.Group{Commands: []*cobra.Command{simCommand(a), commands.FaultHelp()}})
 	cli.Common(root, "run load compare sweep report serve status members")
 	return root
 }

@@ -12,17 +12,17 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/child"
+	"github.com/paxbench/paxbench/internal/child"
 	"github.com/paxbench/paxbench/internal/cli"
-	"github.com/paxbench/paxbench/internal/ops/diagnose"
 	"github.com/paxbench/paxbench/internal/ops/members"
-	"github.com/paxbench/paxbench/internal/test/testbin"
+	"github.com/paxbench/paxbench/internal/ops/status"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // program is the path of the paxbench binary that these tests start. It is built without the race detector.
 var program string
 
-func TestMain(m *testing.M) { testbin.Main(m, &program) }
+func TestMain(m *testing.M) { testutil.MainWithBinary(m, &program) }
 
 // call runs a command line in this process, with env as its entire environment.
 func call(env []string, args ...string) (code int, stdout, stderr string) {
@@ -92,8 +92,8 @@ const outcomeDone, outcomeNotDone, outcomeUnknown = "done", "not done", "unknown
 
 type (
 	membersAnswer = members.Answer
-	statusAnswer  = diagnose.Status
-	statusMember  = diagnose.Member
+	statusAnswer  = status.Status
+	statusMember  = status.Member
 )
 
 var (

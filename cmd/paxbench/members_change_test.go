@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/client"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -32,7 +32,7 @@ func (c *memberCluster) awaitChange() wire.NodeID {
 // TestMembersAddOutlivesLeader ends the leader while it waits for a new node. The command knows only that node's
 // address, and must go on with the next leader.
 func TestMembersAddOutlivesLeader(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	for name, v := range map[string]struct {
 		groups string
@@ -66,7 +66,7 @@ func TestMembersAddOutlivesLeader(t *testing.T) {
 // TestMembersRepeatedWhileSlow repeats an add while the leader still works on the first one. The node votes in the end,
 // so the repeat must not say "certainly not done". It must also say what it is waiting for.
 func TestMembersRepeatedWhileSlow(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	for _, groups := range []string{"1", "2"} {
 		t.Run(groups, func(t *testing.T) {

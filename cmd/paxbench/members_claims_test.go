@@ -4,13 +4,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestMembersClaimsOnlyChanges checks that the members and transfer commands never report a change that did not happen.
 // After a false "done", the operator would stop a node that is still a member.
 func TestMembersClaimsOnlyChanges(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	for _, groups := range []string{"1", "3"} {
 		t.Run(groups, func(t *testing.T) {
@@ -67,7 +67,7 @@ func TestMembersClaimsOnlyChanges(t *testing.T) {
 // TestMembersRepeated checks that a membership change to several groups succeeds when it is run a second time. After an
 // interruption, the operator cannot know whether the change reached every group, and so has to run it again.
 func TestMembersRepeated(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := founders(t, 2, 1)
 	c.start(1, "--bootstrap", "--groups", "2")

@@ -22,7 +22,7 @@ import (
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/internal/ops/admin"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -374,7 +374,7 @@ func (c *memberCluster) audit(l *ledger, ids ...wire.NodeID) {
 // toward the quorum, no acknowledged write may be lost in later crashes, and restarted nodes must use the new
 // membership instead of the initial one. The test also checks that the members command reports each outcome correctly.
 func TestMembersReplaceDead(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := bootstrapThree(t, 4)
 	l := c.load()
@@ -455,7 +455,7 @@ func TestMembersReplaceDead(t *testing.T) {
 // TestMembersGrowAndShrink grows a cluster of real processes to five nodes and shrinks it to three, under load. The
 // cluster must keep accepting writes and lose none, and a removed node must stop leading.
 func TestMembersGrowAndShrink(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := bootstrapThree(t, 5)
 	l := c.load()
@@ -499,7 +499,7 @@ func TestMembersGrowAndShrink(t *testing.T) {
 // TestMembersReadReplica checks, with real processes, that a read replica never counts toward a quorum, never leads and
 // is not listed as a member by status. It must also come back after losing its data, and vote once it is promoted.
 func TestMembersReadReplica(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := bootstrapThree(t, 4)
 	l := c.load()
@@ -584,7 +584,7 @@ func TestMembersOtherModes(t *testing.T) {
 // TestMembersMayBeDone checks that a membership change is reported with an unknown outcome if the only node dies or
 // the command is interrupted while the change is in progress. The command must not report it as not done.
 func TestMembersMayBeDone(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	addr := freeAddrs(t, 1)[0]
 	dir := filepath.Join(t.TempDir(), "data")
@@ -639,7 +639,7 @@ func TestMembersMayBeDone(t *testing.T) {
 //   - a member can move to a new address, and the others remember that address across restarts;
 //   - the member list marks a dead member.
 func TestMembersMove(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := bootstrapThree(t, 5)
 	l := c.load()
@@ -694,7 +694,7 @@ func TestMembersMove(t *testing.T) {
 // with new addresses in --peers. It also checks that a subscriber gets an error, instead of waiting forever, when its
 // node is removed.
 func TestInitialMembersMoveByPeers(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := bootstrapThree(t, 6)
 	for id := range wire.NodeID(3) {

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -20,7 +20,7 @@ import (
 // would lead the operator to discard, repair or truncate it. Every command must report the format version and leave the
 // files unchanged.
 func TestNewerDirectory(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	setVersion := func(p []byte, version uint32, end int) []byte {
 		// setVersion sets the version in a header and updates the header's checksum, which is at offset end.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/history"
 	"github.com/paxbench/paxbench/internal/cli"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"golang.org/x/sys/unix"
 )
 
@@ -90,7 +90,7 @@ func fullDevice(t *testing.T) string {
 // TestOutputFails checks that if writing an output file fails after the run, the report is still printed and the exit
 // code is not 0. The report is then the only record of the run.
 func TestOutputFails(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	device := fullDevice(t)
 	for flag, args := range map[string][]string{

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // plantedProgram builds this command with a bug in its engine.
@@ -18,7 +18,7 @@ func plantedProgram(t *testing.T, bug string) string {
 	t.Helper()
 	bin := filepath.Join(t.TempDir(), "planted")
 	build := exec.Command("go", "build", "-tags", "planted", "-ldflags",
-		"-X 'github.com/paxbench/paxbench/wire/plant.preset="+bug+"'", "-o", bin, ".")
+		"-X 'github.com/paxbench/paxbench/internal/plant.preset="+bug+"'", "-o", bin, ".")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build with %q: %v\n%s", bug, err, out)
 	}
@@ -32,7 +32,7 @@ var number = regexp.MustCompile(`operations/s[^,]|p99|fsyncs`)
 // applier occasionally acknowledge a write without executing it. The run must exit with code 5, say what is missing,
 // keep the history, and show no figure in the text or the JSON.
 func TestLossyEngine(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	bin, record := plantedProgram(t, "write lost"), filepath.Join(t.TempDir(), "r.json")
 	// The bug affects one slot in 64. These settings produce hundreds of slots, however slow the machine is.

@@ -21,10 +21,10 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/ports"
+	"github.com/paxbench/paxbench/internal/netutil"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -116,7 +116,7 @@ func TestRunCommand(t *testing.T) {
 // TestOps checks that the default duration does not cut --ops short, and that a run is invalid if it ends before a
 // scheduled fault is injected.
 func TestOps(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	code, out, errs := spawn(t, "run", "--nodes", "1", "--cluster", "inproc", "--clients", "1", "--inflight", "8",
 		"--ops", "100", "--warmup", "0",
@@ -136,7 +136,7 @@ func TestOps(t *testing.T) {
 // TestSaturatedGenerator checks that the report and the exit code mark a run as invalid if the load generator cannot
 // keep up with --rate. Such a run measures the generator, not the cluster.
 func TestSaturatedGenerator(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	code, out, errs := spawn(t, "run", "--nodes", "1", "--cluster", "inproc", "--clients", "1", "--inflight", "1",
 		"--rate", "15000", "--warmup", "0",
@@ -269,7 +269,7 @@ func mustEnd(t *testing.T, pids []int) {
 // TestInterrupt checks that the first ^C produces a result marked as partial and that a second ^C exits immediately.
 // The child processes must exit in both cases, and also when the parent gets SIGKILL.
 func TestInterrupt(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	long := func() []string { return small(t, "--duration", "60s", "-q=false") }
 	t.Run("once", func(t *testing.T) {
@@ -420,7 +420,7 @@ func (s *server) end(t *testing.T) {
 func freeAddrs(t *testing.T, n int) (addrs []string) {
 	t.Helper()
 	for range n {
-		p, err := ports.ReservePort()
+		p, err := netutil.ReservePort()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/internal/cli"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // shown returns the commands in a document's sh code blocks.
@@ -40,7 +40,7 @@ func shown(t *testing.T, file string) (lines []string) {
 // TestProtocolCommands runs every command in docs/internals/protocol.md. A benchmark run may be invalid (exit code 6)
 // on a busy machine, but it must pass its safety check.
 func TestProtocolCommands(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)
@@ -91,7 +91,7 @@ func TestProtocolCommands(t *testing.T) {
 // TestScenarioHoles runs the scenario on real processes. Its faults depend on how the engine pipelines and resends, so a
 // change there could leave it without a hole to show.
 func TestScenarioHoles(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	cmd := exec.CommandContext(t.Context(), program, "scenario", "holes", "-q", "--allow-tmpfs", "--data-dir", t.TempDir())
 	cmd.Dir = t.TempDir()
 	cmd.Env = append(plainEnv(os.Environ()), "NO_COLOR=1")

@@ -11,7 +11,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/ops/admin"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -67,7 +67,7 @@ func TestServeRecoversFromTornLog(t *testing.T) {
 // error suggests --rejoin. After a start with --rejoin, the node must not vote until it has recovered from both of its
 // peers.
 func TestServeRejoin(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c, dirs, servers, peers := startThree(t)
 	c.load()

@@ -13,9 +13,9 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/base/setting"
-	"github.com/paxbench/paxbench/internal/base/units"
 	"github.com/paxbench/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/units"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/pflag"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -15,7 +15,7 @@ import (
 // environment variables, as under the files in deploy/. The advice must not be refused, and must bring the node back.
 // A flag that is unsafe to keep must say so, both in the advice and in the log.
 func TestAdviceUnderSupervisor(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	auto := []string{"--start", "auto"}
 	refused := func(c *memberCluster, id wire.NodeID, flags []string, advice ...string) {
@@ -83,7 +83,7 @@ func TestAdviceUnderSupervisor(t *testing.T) {
 // TestTornWriteBesideDeadMember cuts the power of three nodes, of which one stays dead. The others must wait for it, status
 // and their logs must name the command that ends the wait, and that command must bring the cluster back with its data.
 func TestTornWriteBesideDeadMember(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	t.Parallel()
 	const command, risk = "paxbench serve --accept-torn-tail", "can then be lost"
 	auto := []string{"--start", "auto"}
@@ -145,7 +145,7 @@ func tearLastWrite(t *testing.T, dir string) {
 // and has grown since. No message may suggest a flag that would let the node vote without the record that it has
 // lost. Repairing the log from the other nodes must work and lose no write.
 func TestGrownClusterTornLog(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := founders(t, 3, 1)
 	c.start(1, "--bootstrap")
@@ -179,7 +179,7 @@ func TestGrownClusterTornLog(t *testing.T) {
 // TestLostLogAfterShrinking deletes the log of a node whose cluster has shrunk to that node. The advice must rest on the
 // members in its snapshot. By --peers it would be --rejoin, which the node then refuses.
 func TestLostLogAfterShrinking(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := founders(t, 2, 2)
 	c.start(1, "--bootstrap", "--snapshot-bytes", "64KiB")

@@ -6,13 +6,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestReplay checks that replay repeats a run with all of its recorded settings. If a setting were lost, replay would
 // compare two different workloads.
 func TestReplay(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	record, second := filepath.Join(t.TempDir(), "a.json"), filepath.Join(t.TempDir(), "b.json")
 	code, out, errs := spawn(t, small(t, "-o", record, "--nodes", "3", "--reads", "0.25", "--read-mode", "log",

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/adminapi/newdir"
+	"github.com/paxbench/paxbench/internal/offline"
 )
 
 // TestRestoreKilled kills the restore command while it is restoring a backup onto a new volume. The serve command must
@@ -24,7 +24,7 @@ func TestRestoreKilled(t *testing.T) {
 	if err := errors.Join(err, os.MkdirAll(filepath.Join(dir, "lost+found"), 0o700), cmd.Start()); err != nil {
 		t.Fatal(err)
 	}
-	for end := time.Now().Add(time.Minute); newdir.CheckFinished(dir) == nil && time.Now().Before(end); {
+	for end := time.Now().Add(time.Minute); offline.CheckFinished(dir) == nil && time.Now().Before(end); {
 		time.Sleep(time.Millisecond)
 	}
 	cmd.Process.Kill()

@@ -11,7 +11,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -53,7 +53,7 @@ func (c *memberCluster) loadAt(rate float64) *ledger {
 //
 // The test is not parallel, because its open-loop load would starve other tests.
 func TestRollingRestartAndReplacement(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	c := founders(t, 6, 3)
 	c.certs = t.TempDir()
 	if code, _, errs := spawn(t, "cert", "--dir", c.certs, "--nodes", "6"); code != exitOK {

@@ -18,8 +18,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
-	"github.com/paxbench/paxbench/internal/test/testrelease"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -69,7 +68,7 @@ func awaitGrowth(raw rawKV, want kv.Status) {
 // A store must stop growing before its disk is full, restart then, and resume after deletions that are spread over all its
 // files. A store on disk must do so even if another program takes the rest of the disk.
 func TestFullDiskIsRescued(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	for store, fits := range map[string]int{"disk": 70, "memory": 35} {
 		t.Run(store, func(t *testing.T) {
@@ -199,7 +198,7 @@ func (c fullCluster) awaitAdvice(texts ...string) {
 // A node that has missed the log of a full store can neither take a snapshot, nor apply the deletions that would make room
 // for one. status must point to the manual's steps, and they must work without deleting a key or enlarging the others' disks.
 func TestNodeReturnsToFullDisks(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := newFullCluster(t)
 	c.servers[3].end(t)
@@ -220,7 +219,7 @@ func TestNodeReturnsToFullDisks(t *testing.T) {
 // Full disks are enlarged in turn, and each node misses the log meanwhile. status must blame the leader's disk, and its advice
 // must lead to a healthy cluster while writes go on.
 func TestFullDisksAreEnlargedUnderWrites(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := newFullCluster(t)
 	c.awaitOK("transfer", "--to", "1")
@@ -274,7 +273,7 @@ func (g shownCgroup) start(c *memberCluster, id wire.NodeID, more ...string) {
 
 // A store in memory must stop growing below the limit, and resume when data is deleted or the limit rises.
 func TestFullMemoryIsRescued(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	ownMounts(t)
 	c := founders(t, 1, 1)
@@ -305,7 +304,7 @@ func exhaustedCgroup(t *testing.T) shownCgroup {
 
 // Locks must work at a ceiling. --shortage-warn-only must lift that ceiling, and keep the warning.
 func TestShortageAllowsLocksAndHasOffSwitch(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	ownMounts(t)
 	c := founders(t, 1, 1)
@@ -313,7 +312,7 @@ func TestShortageAllowsLocksAndHasOffSwitch(t *testing.T) {
 	g.start(c, 1, "--bootstrap")
 	raw := dialRaw(t, c.addrs[1])
 	awaitGrowth(raw, kv.StatusQuota)
-	testrelease.Run(t, "", program, "kv", "lock", "l", "--ttl", "1m", "--targets", c.addrs[1], "--cluster-id", "7", "--", "true")
+	testutil.Run(t, "", program, "kv", "lock", "l", "--ttl", "1m", "--targets", c.addrs[1], "--cluster-id", "7", "--", "true")
 	c.servers[1].end(t)
 	g.start(c, 1, "--shortage-warn-only")
 	c.servers[1].awaitLog(t, "only its reserve of memory")

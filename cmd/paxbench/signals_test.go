@@ -17,13 +17,13 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestReportAfterSignal checks that a run still prints its report after SIGHUP or SIGTERM. The test closes the run's
 // stderr first, as happens when a terminal closes, and sends the signal twice, as timeout(1) and shells do.
 func TestReportAfterSignal(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	for _, sig := range []syscall.Signal{syscall.SIGHUP, syscall.SIGTERM} {
 		t.Run(sig.String(), func(t *testing.T) {
@@ -67,7 +67,7 @@ func TestReportAfterSignal(t *testing.T) {
 // TestSignalWithHungNodes checks that a run exits promptly with a partial result on SIGTERM, even if its nodes hang. A
 // supervisor follows SIGTERM with SIGKILL, which would lose the measurements.
 func TestSignalWithHungNodes(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	for name, more := range map[string][]string{"profile": {"--profile", t.TempDir()},
 		"generators": {"--generators", "2"}} {

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/adminapi/backupfile"
 	"github.com/paxbench/paxbench/internal/cli"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/offline"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/spf13/pflag"
 )
 
@@ -97,7 +97,7 @@ func TestRegionsAsMapping(t *testing.T) {
 // TestNoRawParserErrors feeds invalid values to every flag of every command, and checks that no error message of Go's
 // own parsers reaches the user. It also fails if a new string flag is not classified as a path or as plain text.
 func TestNoRawParserErrors(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	t.Parallel()
 	raw := regexp.MustCompile(`strconv|Parse[A-Z]|Atoi|invalid syntax|value out of range|time: |invalid argument`)
 	notPaths := strings.Fields("a b name-a name-b listen http kv-http idempotency-key from-key from-position pprof node explore explore-only flags only host-dir peer-domain")
@@ -170,10 +170,10 @@ func TestConfigDocuments(t *testing.T) {
 func TestBackupEntryLimit(t *testing.T) {
 	t.Parallel()
 	var archive bytes.Buffer
-	if err := tar.NewWriter(&archive).WriteHeader(&tar.Header{Name: backupfile.EndEntry, Size: 1 << 32}); err != nil {
+	if err := tar.NewWriter(&archive).WriteHeader(&tar.Header{Name: offline.EndEntry, Size: 1 << 32}); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, _, err := backupfile.Extract(&archive, t.TempDir(), 1); err == nil ||
+	if _, _, _, err := offline.ExtractBackup(&archive, t.TempDir(), 1); err == nil ||
 		!strings.Contains(err.Error(), "limit of 1 MiB") {
 		t.Errorf("got error %v, want the size limit", err)
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -14,7 +14,7 @@ import (
 // initial member that has lost its data directory must recover and then vote again. A member that joined later and lost
 // its directory must be refused.
 func TestServeStartAuto(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := founders(t, 4, 3)
 	joins := c.addrs[4]

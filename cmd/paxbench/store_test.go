@@ -17,10 +17,10 @@ import (
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
 	"github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/internal/adminapi/backupfile"
+	"github.com/paxbench/paxbench/internal/offline"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // storeCluster is a cluster of processes with short logs.
@@ -163,7 +163,7 @@ func (c *storeCluster) damageStore(i int) {
 // The advice for a damaged store must bring the node back under its own ID after a membership change. It
 // must work a second time, and for a store that is gone.
 func TestRebuildStore(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	c := startStores(t, "--store", "disk", "--groups", "2")
 	c.trimLogs(2)
 	startServer(t, serveArgs(4, t.TempDir(), fmt.Sprintf("1=%s,4=%s", c.addrs[0], c.addrs[3]),
@@ -197,7 +197,7 @@ func TestRebuildStore(t *testing.T) {
 
 // --rejoin must replace a damaged store. refound must name it, and use it for nothing.
 func TestDamagedStoreIsNeverKept(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	c := startStores(t, "--store", "disk")
 	c.trimLogs(1)
 	c.servers[2].end(t)
@@ -222,7 +222,7 @@ func TestDamagedStoreIsNeverKept(t *testing.T) {
 
 // The data must survive if a clean-up job deletes the stores of all running nodes.
 func TestAllStoresDeleted(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	c := startStores(t, "--store", "disk", "--groups", "6", "--snapshot-bytes", "1KiB", "--retain-bytes", "1KiB")
 	c.servers[0].end(t) // so that this node has not read its tables
 	c.start(0)
@@ -274,7 +274,7 @@ func rewriteSnapshot(t *testing.T, path string, old, new []byte) {
 // A replica whose content differs while its running hash agrees must never be copied, whichever node it is, and under
 // load too. Without a majority to decide, the backup must fail.
 func TestBackupSkipsOddReplica(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	c := startStores(t)
 	c.servers[2].end(t)
 	c.start(2, "--store", "disk") // the two stores must compare as equal
@@ -311,14 +311,14 @@ func TestBackupSkipsOddReplica(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer in.Close()
-	groups, files, _, err := backupfile.Extract(in, t.TempDir(), 1)
+	groups, files, _, err := offline.ExtractBackup(in, t.TempDir(), 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	rewriteSnapshot(t, files[0], []byte("k10"), []byte("k11"))
 	body, _ := os.ReadFile(files[0])
 	var archive bytes.Buffer
-	w := backupfile.NewWriter(&archive)
+	w := offline.NewBackupWriter(&archive)
 	w.BeginGroup(1, groups[0].Slot, uint64(len(body)), groups[0])
 	if w.Append(body); w.Close() != nil || os.WriteFile(file, archive.Bytes(), 0o600) != nil {
 		t.Fatal("cannot write the backup")
@@ -334,7 +334,7 @@ func TestBackupSkipsOddReplica(t *testing.T) {
 // The state of a store on disk may not fit into memory. The command that restore prints must therefore name the store, and a
 // node with --join-via must use it although no other node answers.
 func TestRestoreNamesStore(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	c := startStores(t, "--store", "disk")
 	file, dir := filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "new")
 	c.expect(exitOK, c.online("backup", "-o", file))

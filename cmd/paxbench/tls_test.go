@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/internal/ops/admin"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -18,7 +18,7 @@ import (
 // accepting writes and lose none. Afterwards it must reject plaintext connections, and allow each client only what its
 // certificate's role permits.
 func TestMoveToTLS(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c := founders(t, 3, 3)
 	certificates := filepath.Join(t.TempDir(), "certs")
@@ -100,7 +100,7 @@ func TestMoveToTLS(t *testing.T) {
 
 // TestRunEncrypted checks that a run with --encrypt succeeds and that its record shows the setting.
 func TestRunEncrypted(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	code, out, errs := spawn(t, "run", "--encrypt", "--data-dir", t.TempDir(), "--allow-tmpfs", "--no-probe",
 		"--clients", "2", "--warmup", "100ms", "--duration", "500ms", "--format", "json", "-q")

@@ -8,19 +8,18 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
-	"github.com/paxbench/paxbench/internal/test/testrelease"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // TestUpgradeHeld checks that a cluster keeps the last release's level while one member runs that build, even if a new node
 // loses its directory, and while a node holds the upgrade back. Once the level has risen, the old build must be refused.
 func TestUpgradeHeld(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
-	c := &upgradeCluster{memberCluster: founders(t, 4, 3), old: testrelease.Build(t, testrelease.Last)}
+	c := &upgradeCluster{memberCluster: founders(t, 4, 3), old: testutil.BuildRelease(t, testutil.Last)}
 	l := c.bootstrapOld()
 	c.swap(program, 1)
 	l.goesOn(t)
@@ -63,9 +62,9 @@ func TestUpgradeHeld(t *testing.T) {
 // TestUpgradeAtBootstrap bootstraps a cluster from both builds. A follower of the last release forwards writes only if the
 // leader's handshake announces that it takes them, and status does not report its refusals.
 func TestUpgradeAtBootstrap(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
-	c := &upgradeCluster{memberCluster: founders(t, 3, 3), old: testrelease.Build(t, testrelease.Last)}
+	c := &upgradeCluster{memberCluster: founders(t, 3, 3), old: testutil.BuildRelease(t, testutil.Last)}
 	api := freeAddrs(t, 1)[0]
 	c.run(c.old, 3, "--bootstrap", "--kv-http", api) // first, or the others would bootstrap at their own level
 	c.run(program, 1, "--bootstrap")
@@ -84,9 +83,9 @@ func TestUpgradeAtBootstrap(t *testing.T) {
 // not connect, the others must stay ready, and the node must roll back. After a stop of all nodes, two of them must get the
 // last release's level without the third.
 func TestUpgradeRefusesOlderRelease(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
-	c := &upgradeCluster{founders(t, 3, 3), testrelease.Build(t, testrelease.BeforeLast), []string{"--http", "127.0.0.1:0"}}
+	c := &upgradeCluster{founders(t, 3, 3), testutil.BuildRelease(t, testutil.BeforeLast), []string{"--http", "127.0.0.1:0"}}
 	l := c.bootstrapOld()
 	c.kill(1)
 	c.refuses(program, "cannot hold a cluster below level", c.args(1, "--hold-upgrade")...)
@@ -118,10 +117,10 @@ func TestUpgradeRefusesOlderRelease(t *testing.T) {
 // TestUpgradeThroughLastRelease upgrades a cluster that is two releases behind without stopping it. While one member holds it
 // at its old level, this build must leave it there. Once that member is down, the others must go on without it.
 func TestUpgradeThroughLastRelease(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
-	last := testrelease.Build(t, testrelease.Last)
-	c := &upgradeCluster{memberCluster: founders(t, 3, 3), old: testrelease.Build(t, testrelease.BeforeLast)}
+	last := testutil.BuildRelease(t, testutil.Last)
+	c := &upgradeCluster{memberCluster: founders(t, 3, 3), old: testutil.BuildRelease(t, testutil.BeforeLast)}
 	l := c.bootstrapOld()
 	c.swap(last, 3, "--hold-upgrade")
 	l.goesOn(t)

@@ -14,11 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
-	"github.com/paxbench/paxbench/internal/test/testrelease"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -64,7 +63,7 @@ func (c *upgradeCluster) bootstrapOld() *ledger {
 // TestUpgrade replaces the nodes of the last release one at a time, under load, and rolls some back. If the builds
 // cannot read each other's files or messages, the cluster hangs, or loses or duplicates acknowledged writes.
 func TestUpgrade(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	modes := [][]string{{"--mode", "multi"}, {"--store", "disk"}}
 	if *upgradeLong {
@@ -72,7 +71,7 @@ func TestUpgrade(t *testing.T) {
 			[]string{"--auxiliary", "3"}, []string{"--compress", "s2"}, []string{"--quorum", "p1=2,p2=2"},
 			[]string{"--groups", "3"})
 	}
-	old := testrelease.Build(t, testrelease.Last)
+	old := testutil.BuildRelease(t, testutil.Last)
 	for _, flags := range modes {
 		t.Run(strings.Join(flags, " "), func(t *testing.T) {
 			c := &upgradeCluster{founders(t, 3, 3), old, flags}
@@ -172,9 +171,9 @@ func (c *upgradeCluster) loadOld() {
 // TestUpgradeRepairs checks, in a cluster of two builds, that a node recovers its lost votes and that a new node
 // catches up. It fails if one build refuses the other's recovery messages or snapshots.
 func TestUpgradeRepairs(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
-	old := testrelease.Build(t, testrelease.Last)
+	old := testutil.BuildRelease(t, testutil.Last)
 	for what, builds := range map[string]map[wire.NodeID]string{
 		"new among old": {1: old, 2: program, 3: old, 4: program},
 		"old among new": {1: program, 2: old, 3: program, 4: old},

@@ -11,8 +11,8 @@ import (
 	"unicode/utf16"
 
 	"github.com/paxbench/paxbench/bench/env"
-	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/pflag"
 )
 

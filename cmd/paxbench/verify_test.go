@@ -9,7 +9,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/history"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // writeTestHistory writes a history of n sequential writes to one key and returns the file's path. If wrong is true,
@@ -86,7 +86,7 @@ func TestVerify(t *testing.T) {
 
 // TestRunKeepsHistory checks that verify reads the history that a run saved, and reaches the same verdict as the run.
 func TestRunKeepsHistory(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "run.history")
 	code, out, errs := spawn(t, small(t, "--history", file, "--history-keys", "200", "--reads", "0.5")...)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -19,7 +19,7 @@ import (
 // must be identical to the original, so that no vote is lost or invented, and every node must vote immediately after it
 // restarts.
 func TestServeRepair(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	c, dirs, servers, peers := startThree(t)
 	c.load()

@@ -2,7 +2,7 @@ package api
 
 import (
 	"github.com/paxbench/paxbench/engine/internal/results"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"iter"
 
 	"github.com/paxbench/paxbench/engine/internal/results"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 

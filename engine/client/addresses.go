@@ -86,7 +86,7 @@ func (b *addressBook) mayBalance(addr string) bool {
 	return e != nil && !e.direct
 }
 
-// nextTurn counts a dial of addr, and returns the argument for dns.WithTurn.
+// nextTurn counts a dial of addr, and returns the argument for netutil.WithTurn.
 func (b *addressBook) nextTurn(addr string) uint {
 	if !b.mayBalance(addr) {
 		return 0

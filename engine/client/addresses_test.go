@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -80,7 +80,7 @@ func testAllMembersAreReplaced(t *testing.T) {
 // TestRemovedNodeIsLeft checks that an idle client leaves a node that is no longer a member, because that node will not
 // hear of further changes.
 func TestRemovedNodeIsLeft(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	synctest.Test(t, testRemovedNodeIsLeft)
 }
 
@@ -95,7 +95,7 @@ func testRemovedNodeIsLeft(t *testing.T) {
 // TestBalancerHidesFaultyNodes checks that a client that reaches the nodes only through a load balancer finds the
 // leader, even if the balancer also passes connections to a hung node, a stopped node and a node of an earlier cluster.
 func TestBalancerHidesFaultyNodes(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	for name, shared := range map[string]*Connections{"own connections": nil, "shared connections": {}} {
 		t.Run(name, func(t *testing.T) {
 			f, old := clusterOf(t, 5, "new"), clusterOf(t, 1, "old")

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -237,7 +237,7 @@ func (s *slowLog) serve() (late bool) {
 // TestTimedOutBlockStaysInFlight checks that a block that timed out keeps counting against the admission limit while
 // the leader has it, and that it eventually stops counting if no reply arrives.
 func TestTimedOutBlockStaysInFlight(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	synctest.Test(t, testTimedOutBlockStaysInFlight)
 }
 

@@ -10,14 +10,14 @@ import (
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // TestBehindBalancer checks that a client keeps writing across failovers of real nodes, although it reaches them only
 // through a TCP load balancer and gets no answer at the addresses that they advertise.
 func TestBehindBalancer(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	hidden := map[wire.NodeID]string{}
 	for id := range wire.NodeID(3) {
 		hidden[id+1] = testcluster.SilentAddr(t)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -43,7 +43,7 @@ func page(size int) []byte { return binary.LittleEndian.AppendUint32(nil, uint32
 // TestLargeResultsArrive checks that the client makes blocks small enough for their results to fit in a reply. This
 // must also work when large results suddenly follow small ones.
 func TestLargeResultsArrive(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := newClusterWith(t, 1, false, func(cfg *engine.Config) {
 		cfg.NewStateMachine = func(wire.GroupID) engine.StateMachine { return pager{} }
 	})

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/batching"
-	"github.com/paxbench/paxbench/engine/internal/clock"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/clock"
 	"github.com/paxbench/paxbench/wire"
 )
 

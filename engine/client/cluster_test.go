@@ -15,7 +15,7 @@ import (
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -123,7 +123,7 @@ func (c *cluster) equal() kv.Digest {
 // TestCountersSurviveLeaderChanges increments counters on real nodes while leaders restart and snapshots are taken. No
 // increment may be lost or executed twice, and reads must see every acknowledged increment.
 func TestCountersSurviveLeaderChanges(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := newCluster(t, 3, false)
 	const workers = 6
 	var stop atomic.Bool

@@ -9,7 +9,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -62,7 +62,7 @@ func (w *epochChecker) ask(what string, send func(client.Done) error) {
 // epoch. While leaders restart, three clients send writes, quorum reads and lease reads. The test would catch a node
 // that reports its own ballot instead of the current leader's.
 func TestEpochs(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := newClusterWith(t, 3, false, func(cfg *engine.Config) { cfg.Lease = 100 * time.Millisecond })
 	w := &epochChecker{seen: map[wire.Ballot]int{}, modes: map[string]int{}}
 	var all sync.WaitGroup

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/clock"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/clock"
 	"github.com/paxbench/paxbench/wire"
 )
 

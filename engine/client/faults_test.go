@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -229,7 +229,7 @@ func testSessionGone(t *testing.T) {
 // TestTimeoutsTellSentFromUnsent checks that a timeout reports ErrUnknown for a command that was sent and not answered,
 // and ErrTimeout for a command that was refused or never sent.
 func TestTimeoutsTellSentFromUnsent(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	synctest.Test(t, testTimeoutsTellSentFromUnsent)
 }
 
@@ -431,7 +431,7 @@ func testWindowAndQueueAreBounded(t *testing.T) {
 // TestChaos injects random faults and leader changes, and then checks that every reported outcome agrees with what was
 // executed.
 func TestChaos(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	for seed := range uint64(6) {
 		rng := rand.New(rand.NewPCG(seed, 99))
 		f := newFakeCluster(t, 3)

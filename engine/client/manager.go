@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/base/dns"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/netutil"
 )
 
 // manager is the client's background goroutine. It enforces timeouts, and connects the search to the clock, the network
@@ -238,7 +238,7 @@ func (m *manager) releaseTurn() {
 func (l *link) dial(connect, handshake time.Duration) {
 	c := l.c
 	defer c.running.Done()
-	ctx := dns.WithTurn(c.ctx, l.contact.turn)
+	ctx := netutil.WithTurn(c.ctx, l.contact.turn)
 	conn, err := c.c.dial(ctx, l.addr, connect, handshake, func(conn connection) transport.SlowFrameHandler {
 		l.conn = conn
 		c.mu.Lock()

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/adminapi/census"
+	"github.com/paxbench/paxbench/internal/adminapi"
 )
 
-// This file decides which node to believe when nodes report different cluster UUIDs. Package census has the rule.
+// This file decides which node to believe when nodes report different cluster UUIDs. adminapi.Census has the rule.
 //
 //   - A client that has no cluster UUID yet picks the cluster that most nodes belong to.
 //   - A client that has a cluster UUID sends requests only to nodes with the same UUID.
@@ -67,15 +67,15 @@ func (p *poll) heardFrom(addrs []string) bool {
 	})
 }
 
-func (p *poll) census() (all census.Census) {
+func (p *poll) census() (all adminapi.Census) {
 	for _, a := range p.answers {
 		all = append(all, a.counted())
 	}
 	return all
 }
 
-func (w *Welcome) counted() census.Answer {
-	return census.Answer{Node: w.Node, UUID: w.Founding, Members: w.Members}
+func (w *Welcome) counted() adminapi.CensusAnswer {
+	return adminapi.CensusAnswer{Node: w.Node, UUID: w.Founding, Members: w.Members}
 }
 
 func (w *Welcome) belongsTo(uuid string) bool { return w.Founding == uuid }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -79,7 +79,7 @@ func (c *fakeCluster) asked() int {
 // TestReplacedClusterIsReported checks that a client sends nothing to a cluster that has replaced its own, and that it
 // fails with ErrFoundedAnew even if a node of its own cluster is left.
 func TestReplacedClusterIsReported(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	for _, x := range []struct {
 		name, before, after string
 		balanced            bool

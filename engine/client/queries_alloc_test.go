@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/test/testalloc"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -85,7 +85,7 @@ func TestReadsDoNotAllocate(t *testing.T) {
 		tooMany := func() bool { return allocated > rounds*keys/1000 || sent > rounds*keys/100 }
 		for try := 0; try < 8 && tooMany(); try++ {
 			sent = min(sent, messagesOf(leader, readAll)) // also warms the buffer pools before allocations are counted
-			allocated = min(allocated, testalloc.Count(readAll))
+			allocated = min(allocated, testutil.CountAllocs(readAll))
 		}
 		t.Logf("mode %d: %d allocations and %d messages for %d lists of %d reads", mode, allocated, sent, rounds, keys)
 		if tooMany() {

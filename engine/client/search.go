@@ -94,7 +94,7 @@ type view struct {
 // contact is one connection to an address.
 type contact struct {
 	addr string
-	turn uint  // see dns.WithTurn
+	turn uint  // see netutil.WithTurn
 	link *link // only the manager uses it
 
 	dialing, closed bool

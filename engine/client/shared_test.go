@@ -8,7 +8,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -27,7 +27,7 @@ func (c *cluster) clientsAt() (all []int) {
 // TestClientsOfGroupsShareConnections checks that the clients of different groups share connections, that each gets its
 // own replies, and that they keep working after another client closes or a node stops.
 func TestClientsOfGroupsShareConnections(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	const groups = 8
 	c := newClusterWith(t, 3, false, func(c *engine.Config) { c.Groups = groups })
 	var addrs []string

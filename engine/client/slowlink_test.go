@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -95,7 +95,7 @@ func TestFullLink(t *testing.T) {
 		{mbit: 1, size: 1 << 20, callers: 1, roundTrip: 300 * time.Millisecond, read: true},
 		{mbit: 10, size: 1 << 20, callers: 32, roundTrip: 50 * time.Millisecond, read: true},
 	}
-	if !testlong.Enabled() {
+	if !testutil.LongEnabled() {
 		cases = cases[:2]
 	}
 	for _, x := range cases {

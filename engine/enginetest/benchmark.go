@@ -14,7 +14,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/workload"
-	disk "github.com/paxbench/paxbench/internal/base/machine"
+	disk "github.com/paxbench/paxbench/internal/machine"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )

@@ -16,7 +16,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/workload"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -128,7 +128,7 @@ func BenchmarkDo(b *testing.B) {
 // TestDocumentedGate runs the scripts of the manual in a user's repository, whose state machine has become slower. The
 // gate must fail for that change, for new allocations and when it has nothing to compare, and pass otherwise.
 func TestDocumentedGate(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	t.Parallel()
 	root, _ := filepath.Abs("../..")
 	page, err := os.ReadFile(root + "/docs/benchmark/go-test.md")

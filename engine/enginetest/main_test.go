@@ -3,10 +3,10 @@ package enginetest
 import (
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/test/testbin"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 func TestMain(m *testing.M) {
-	testbin.UseDisk()
+	testutil.UseDisk()
 	m.Run()
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/clock"
+	"github.com/paxbench/paxbench/internal/clock"
 )
 
 // clockChecksMax limits the replays of one cluster that check the clock, because each can take a second.

@@ -17,7 +17,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/diskkv"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -238,7 +238,7 @@ func TestReplayNamesMistakes(t *testing.T) {
 
 // Added nodes must get the state, vote, and pass the checks, here with both key-value stores in two groups.
 func TestAddNode(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	inBothTimes(t, func(t *testing.T) {
 		r := &recorder{TB: t}
 		t.Cleanup(func() {

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 
-	"github.com/paxbench/paxbench/engine/internal/fields"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -119,7 +118,7 @@ func appendValue(p []byte, v Value) []byte {
 var errCoding = errors.New("malformed call")
 
 // cursor decodes the fields of a call.
-type cursor struct{ fields.Decoder }
+type cursor struct{ wire.FieldDecoder }
 
 func (r *cursor) value() (v Value) {
 	v.Size = uint32(r.Uvarint())
@@ -136,7 +135,7 @@ func (r *cursor) plus(last *uint64) uint64 {
 
 // next decodes one call from p into c, reusing c's memory, and returns the remainder of p.
 func (d *coder) next(p []byte, c *Call) ([]byte, error) {
-	r := cursor{fields.Decoder{Rest: p}}
+	r := cursor{wire.FieldDecoder{Rest: p}}
 	flags := r.Byte()
 	*c = Call{Kind: Kind(flags & 3), Unknown: flags&flagUnknown != 0, Ops: c.Ops[:0]}
 	if flags&flagGroup != 0 {

@@ -1,4 +1,4 @@
-// Package history is plumbing for the benchmark: it records clients' requests and their results. Package judge checks
+// Package history is plumbing for the benchmark: it records clients' requests and their results. Package linearizability checks
 // such a history for linearizability.
 //
 // # What is recorded

@@ -3,7 +3,7 @@ package kv
 import (
 	"math"
 
-	"github.com/paxbench/paxbench/engine/kv/internal/locks"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
 )
 
 // Ticks delete expired keys in the order of their deadlines, so a lock could stay behind any number of other keys. Only the
@@ -45,11 +45,11 @@ func (x *executor) expireAwaited() {
 }
 
 // blocker returns the record that a lock's waiters wait for: the lock's key, or else the entry of the first waiter.
-func (x *executor) blocker(name []byte, first locks.ID) record {
+func (x *executor) blocker(name []byte, first protocol.LockID) record {
 	if r := x.store.peek(name); r != nil && r.present() {
 		return r
 	}
-	return x.queueOf(locks.IDOf(name)).find(first)
+	return x.queueOf(protocol.LockIDOf(name)).find(first)
 }
 
 // checkAwaited proposes to delete r, which may be nil, if it has expired. It returns the time of the next check, unless the key

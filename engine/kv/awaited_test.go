@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/internal/feature"
 )
 
 // A busy node may refuse the deletion of an awaited key. The lock would then stay behind all other expired keys.

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/cleanup"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 )
 
@@ -78,7 +77,7 @@ func runClock(h upkeep.Host) error {
 	var now, step uint64
 	var anchor, latency, before time.Duration // before is the latency of the tick before the last
 	stepMax := uint64(tickMax)
-	pacer := cleanup.Pacer{Now: h.Now}
+	pacer := upkeep.Pacer{Now: h.Now}
 	for first := true; ; first = false {
 		// A step covers one commit, and the next must fit in as well. One stall must not delay later keys.
 		wanted := 3 * min(latency, before).Milliseconds()

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/internal/feature"
 )
 
 // slowLog is a leader in virtual time. It executes commands in the order of their arrival, after a delay, and a client

@@ -12,14 +12,14 @@ import (
 	"github.com/paxbench/paxbench/engine/kv/diskkv"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // A key could stay for ever on an idle cluster, or expire early when another node takes over. The cluster could also keep
 // writing after the last such key has gone. The time to live is the cluster's first request.
 func TestKeysExpireInACluster(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	for _, mode := range []paxos.Mode{paxos.ModeMulti, paxos.ModeBasic, paxos.ModeFast} {
 		synctest.Test(t, func(t *testing.T) {
 			c := enginetest.New(t, 3, func(c *engine.Config) {
@@ -54,7 +54,7 @@ func TestKeysExpireInACluster(t *testing.T) {
 
 // Only a leader may raise the level, and a store on disk must remember it and its deadlines when it restarts.
 func TestLevelOnDisk(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	c := enginetest.New(t, 1, func(c *engine.Config) {
 		c.NewStateMachine = func(wire.GroupID) engine.StateMachine { return diskkv.New() }
 	})

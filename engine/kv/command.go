@@ -6,9 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/cleanup"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
-	"github.com/paxbench/paxbench/engine/kv/internal/locks"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -37,7 +36,7 @@ const (
 	OpOnce
 	OpCompact
 	OpQuota
-	opTick // the operations of package locks follow, and then those of package upkeep
+	opTick // the locks' operations of package protocol follow, and then those of package upkeep
 )
 
 // operations says what each operation may be part of.
@@ -56,9 +55,9 @@ var operations = [256]struct {
 	OpDeleteIf:     {inMulti: true, inOnce: true, writesKey: true},
 	OpDeletePrefix: {inOnce: true},
 
-	locks.OpAcquire:  {writesKey: true},
-	locks.OpRelease:  {writesKey: true},
-	locks.OpWithdraw: {writesKey: true},
+	protocol.OpAcquire:  {writesKey: true},
+	protocol.OpRelease:  {writesKey: true},
+	protocol.OpWithdraw: {writesKey: true},
 }
 
 // Status is the outcome of a KV command. It is the first byte of the result.
@@ -107,7 +106,7 @@ type Command struct {
 	slack      uint64 // for a tick; see head.slack
 	hasSlack   bool   // the tick states its slack, which those of level 1 do not
 
-	step cleanup.Header // zero if the command has none
+	step upkeep.Header // zero if the command has none
 }
 
 // The conditions of OpPutIf.
@@ -226,7 +225,7 @@ func (c *Command) decode(p []byte) (ok bool) {
 
 // decodeSized decodes what follows the first byte of a step that has a header.
 func (c *Command) decodeSized(p []byte) (ok bool) {
-	if c.step, p, ok = cleanup.CutHeader(p); !ok || len(c.step.From) > KeyBytesMax {
+	if c.step, p, ok = upkeep.CutHeader(p); !ok || len(c.step.From) > KeyBytesMax {
 		return false
 	}
 	c.Key, p, ok = cutBytes(p)
@@ -263,9 +262,9 @@ func (c *Command) decodeArguments(args []byte) bool {
 		c.Old, c.Value = args[:resultAt], args[resultAt:]
 		var inner Command
 		return operations[c.Value[0]].inOnce && inner.decode(c.Value) && inner.step.Keys == 0
-	case locks.OpAcquire, locks.OpRelease, locks.OpWithdraw:
+	case protocol.OpAcquire, protocol.OpRelease, protocol.OpWithdraw:
 		c.Value = args
-		_, ok := locks.Decode(c.Key, args)
+		_, ok := protocol.DecodeLockRequest(c.Key, args)
 		return ok && string(c.Key) < reserved
 	case OpCompact:
 	case OpQuota, upkeep.OpCeiling:

@@ -4,13 +4,12 @@ import (
 	"bytes"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/cleanup"
 	"github.com/paxbench/paxbench/engine/internal/numbering"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
-	"github.com/paxbench/paxbench/engine/kv/internal/locks"
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
+	"github.com/paxbench/paxbench/internal/feature"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // executor executes commands and answers queries. Both stores embed it, so they cannot disagree about a result.
@@ -27,8 +26,8 @@ type executor struct {
 
 	quorumTime func() (unixNano int64, ok bool) // see UseQuorumTime; it is nil without an engine
 
-	header  cleanup.Header // of the current command; zero if it has none
-	handled int            // the keys that its step has handled
+	header  upkeep.Header // of the current command; zero if it has none
+	handled int           // the keys that its step has handled
 
 	left   int    // bytes still available for the current block's results
 	work   int    // units still available for the steps of the current batch; see workMax
@@ -132,7 +131,7 @@ func (x *executor) run(dst []byte, c *Command) []byte {
 			return x.expireKey(dst, c.Key)
 		}
 		return x.tick(dst, c)
-	case locks.OpAcquire, locks.OpRelease, locks.OpWithdraw:
+	case protocol.OpAcquire, protocol.OpRelease, protocol.OpWithdraw:
 		return x.beyondCeiling(x.queueRoom(), func() []byte { return x.lock(dst, c) })
 	case upkeep.OpPurgeReceipts:
 		return x.purgeReceipts(dst, c.number, int64(c.version))

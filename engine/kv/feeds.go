@@ -6,13 +6,13 @@ import (
 	"sort"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/notice"
-	"github.com/paxbench/paxbench/internal/base/budget"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // feeds holds the recent changes under each prefix that is being watched. It is no part of the replicated state, and
-// may forget anything at any time, because a watch can list the keys instead. See package changes.
+// may forget anything at any time, because a watch can list the keys instead. See package protocol.
 type feeds struct {
 	all    []*feed        // ordered by prefix
 	linked bool           // every feed's parent is set
@@ -31,7 +31,7 @@ const (
 
 	// feedAbandoned replaces feedIdle when a new feed needs the space. An open watch reads more often, and a refused one
 	// keeps trying for longer.
-	feedAbandoned = notice.AwaitTime + time.Second
+	feedAbandoned = upkeep.NewsWait + time.Second
 )
 
 type feed struct {

@@ -5,8 +5,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/paxbench/paxbench/engine/internal/notice"
-	"github.com/paxbench/paxbench/engine/kv/internal/changes"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -60,14 +60,14 @@ func TestRestoreDropsFeeds(t *testing.T) {
 	snapshot, _ := source.Snapshot()
 	snapshot.WriteTo(&state)
 	m := New()
-	_, err := m.Query(nil, changes.Request{}.Encode(changes.QueryAwait))
-	news, waits := err.(notice.Pending)
+	_, err := m.Query(nil, protocol.WatchRequest{}.Encode(protocol.WatchAwait))
+	news, waits := err.(upkeep.NewsPending)
 	if err := m.Restore(&state); err != nil || !waits {
 		t.Fatal(err, waits)
 	}
 	<-news
-	var a changes.Answer
-	if p, err := m.Query(nil, changes.Request{}.Encode(changes.QueryNext)); !a.Decode(p) || a.Status != changes.Lost {
+	var a protocol.WatchAnswer
+	if p, err := m.Query(nil, protocol.WatchRequest{}.Encode(protocol.WatchNext)); !a.Decode(p) || a.Status != protocol.WatchLost {
 		t.Errorf("%+v, %v", a, err)
 	}
 }

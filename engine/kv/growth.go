@@ -58,7 +58,7 @@ func (h *head) mayBeLock(c *Command) bool {
 	return h.favorsPlainLocks() && c.number != 0 && len(c.Value) < longValue
 }
 
-// queueRoom is lockRoom for the commands of package locks. Writes that only resemble locks must not use it up.
+// queueRoom is lockRoom for the commands on locks. Writes that only resemble locks must not use it up.
 func (h *head) queueRoom() uint64 {
 	if !h.favorsPlainLocks() {
 		return lockRoom

@@ -9,9 +9,8 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/engine/kv/internal/locks"
-	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
+	"github.com/paxbench/paxbench/internal/feature"
 )
 
 // At its ceiling, a store must refuse growth and nothing else, also after a restore. Below level 4, a member may run
@@ -45,8 +44,8 @@ func TestCeiling(t *testing.T) {
 	want("a long overwrite", put("a", 1200), kv.StatusQuota)
 	want("half the value", put("a", 600), kv.StatusOK)
 	want("a short value", put("a", 500), kv.StatusOK)
-	want("a lock", requestOf("x").Encode(locks.OpAcquire), kv.StatusOK)
-	want("a waiter", requestOf("y").Encode(locks.OpAcquire), kv.StatusMismatch)
+	want("a lock", requestOf("x").Encode(protocol.OpAcquire), kv.StatusOK)
+	want("a waiter", requestOf("y").Encode(protocol.OpAcquire), kv.StatusMismatch)
 	s.tick()
 	s.tick()
 	want("an expired key", kv.AppendGet(nil, []byte("t")), kv.StatusNotFound)
@@ -121,7 +120,7 @@ func TestPlainLocksPassCeiling(t *testing.T) {
 			t.Fatal("the store grows without bound")
 		}
 	}
-	want(kv.StatusOK, requestOf("x").Encode(locks.OpAcquire))
+	want(kv.StatusOK, requestOf("x").Encode(protocol.OpAcquire))
 }
 
 // Old receipts must go in both stores alike, and only from level 5 on. A young one must survive a purge, and a writer
@@ -140,7 +139,7 @@ func TestOldReceiptsGo(t *testing.T) {
 		s.swap()
 		r := s.do(kv.AppendGet(nil, []byte("\xff\xff\xff\xff")))
 		lists := upkeep.BoundedOf(s.disk).Growth().ReceiptLists()
-		if len(r.Value) != want*receipts.Bytes || lists != 1 {
+		if len(r.Value) != want*protocol.ReceiptBytes || lists != 1 {
 			t.Fatalf("%d lists with %d bytes, want %d receipts", lists, len(r.Value), want)
 		}
 		return r.Version
@@ -154,14 +153,14 @@ func TestOldReceiptsGo(t *testing.T) {
 	for id := range 10 {
 		once(20+id, start)
 	}
-	once(30, start+receipts.MinAge)
-	s.do(upkeep.AppendPurgeReceipts(nil, part, start+2*receipts.MinAge))
+	once(30, start+protocol.ReceiptMinAge)
+	s.do(upkeep.AppendPurgeReceipts(nil, part, start+2*protocol.ReceiptMinAge))
 	list(11)
 	once(31, start+3600)
-	if version := once(30, start+receipts.MinAge); version != 31 {
+	if version := once(30, start+protocol.ReceiptMinAge); version != 31 {
 		t.Errorf("a write was repeated: version %d", version)
 	}
-	before := list(receipts.Kept)
+	before := list(protocol.ReceiptKept)
 	sample, err := os.ReadFile("testdata/level5.command")
 	if err != nil || !bytes.Equal(sample, upkeep.AppendPurgeReceipts(nil, part, start+7200)) {
 		t.Fatalf("the command differs from the sample (%v)", err)

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"hash/maphash"
 
-	"github.com/paxbench/paxbench/internal/base/huge"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // index is a hash table from keys to records. It does not store the keys, so a lookup causes two cache misses, one for
@@ -172,7 +172,7 @@ func (x *index) grow(p *part, hash uint32) {
 	n := 1 << (32 - p.bits - x.shift) // number of directory elements that refer to p
 	first := int(hash>>x.shift) &^ (n - 1)
 	p.bits++
-	halves := [2]*part{p, {entries: huge.Make[entry](len(p.entries)), bits: p.bits}}
+	halves := [2]*part{p, {entries: machine.MakeHuge[entry](len(p.entries)), bits: p.bits}}
 	for i := range n / 2 {
 		x.parts[first+n/2+i] = partRef{halves[1].entries, halves[1]}
 	}

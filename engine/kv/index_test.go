@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestIndexAgainstMap compares the index with a map while the index grows. It covers the empty key, keys that are
@@ -57,7 +57,7 @@ func TestIndexAgainstMap(t *testing.T) {
 // TestIndexEqualHashes checks that keys with equal hashes get separate records, and that the index does not split
 // forever when splitting cannot separate them.
 func TestIndexEqualHashes(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	x, m := newIndex(), newRecords()
 	for n := range partMax {
 		k := key(n)

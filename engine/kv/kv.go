@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // KV is the key-value state machine. It implements engine.StateMachine and engine.Hasher. Like every state machine it

@@ -5,11 +5,11 @@ import (
 	"encoding/binary"
 	"math/bits"
 
-	"github.com/paxbench/paxbench/engine/kv/internal/locks"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
 )
 
 // A lock is an ordinary key with a deadline, whose value is its owner. That key alone excludes other holders, including
-// clients that take it with a conditional put. The queue only decides whose turn it is. Package locks describes the
+// clients that take it with a conditional put. The queue only decides whose turn it is. Package protocol describes the
 // commands.
 //
 // A release writes the next waiter's owner to the key. The key gets the deadline of that waiter's entry, so any number
@@ -25,40 +25,40 @@ const (
 	unusedMax = 3
 )
 
-// lock executes the commands of package locks.
+// lock executes the commands on locks.
 func (x *executor) lock(dst []byte, c *Command) []byte {
-	r, _ := locks.Decode(c.Key, c.Value)
-	q := x.queueOf(locks.IDOf(r.Name))
+	r, _ := protocol.DecodeLockRequest(c.Key, c.Value)
+	q := x.queueOf(protocol.LockIDOf(r.Name))
 	key := x.visible(x.current(r.Name))
 	holds := key.present && bytes.Equal(key.value, r.Owner)
 	switch {
-	case c.Op == locks.OpAcquire && holds:
+	case c.Op == protocol.OpAcquire && holds:
 		return x.putLock(dst, &r)
-	case c.Op == locks.OpAcquire:
+	case c.Op == protocol.OpAcquire:
 		return x.acquire(dst, q, &r, key.present, key.version)
 	}
-	id := locks.IDOf(r.Owner)
+	id := protocol.LockIDOf(r.Owner)
 	hasTurn := holds || !key.present && q.first() == id
 	q.remove(id)
 	if r.EntryTTL != 0 && x.rows < rowsMax {
 		q.bar(id, x.deadlineIn(r.EntryTTL))
 	}
 	if hasTurn {
-		key.version = x.handOver(q, r.Name, key.version, holds && c.Op == locks.OpRelease)
+		key.version = x.handOver(q, r.Name, key.version, holds && c.Op == protocol.OpRelease)
 	}
-	if c.Op == locks.OpRelease && !holds {
+	if c.Op == protocol.OpRelease && !holds {
 		return appendResult(dst, StatusMismatch, key.version)
 	}
 	return appendResult(dst, StatusOK, key.version)
 }
 
-func (x *executor) putLock(dst []byte, r *locks.Request) []byte {
+func (x *executor) putLock(dst []byte, r *protocol.LockRequest) []byte {
 	return x.put(dst, x.store.peek(r.Name), r.Name, r.Owner, x.deadlineIn(r.TTL))
 }
 
 // acquire serves an owner that does not hold the lock. taken and version describe the lock's key.
-func (x *executor) acquire(dst []byte, q *lockQueue, r *locks.Request, taken bool, version uint64) []byte {
-	id, first := locks.IDOf(r.Owner), q.first()
+func (x *executor) acquire(dst []byte, q *lockQueue, r *protocol.LockRequest, taken bool, version uint64) []byte {
+	id, first := protocol.LockIDOf(r.Owner), q.first()
 	switch {
 	case q.barred(id):
 		return appendResult(dst, StatusMismatch, version)
@@ -125,7 +125,7 @@ func (x *executor) handOver(q *lockQueue, name []byte, version uint64, used bool
 }
 
 // grant makes a waiter the holder, and returns the key's version. That frees space, so the quota does not apply.
-func (x *executor) grant(q *lockQueue, name []byte, id locks.ID, owner []byte, deadline uint64) uint64 {
+func (x *executor) grant(q *lockQueue, name []byte, id protocol.LockID, owner []byte, deadline uint64) uint64 {
 	version := x.change(x.store.peek(name), name, owner, true, deadline)
 	q.remove(id)
 	return version

@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/notice"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/engine/kv/internal/locks"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -64,8 +64,8 @@ var lockName = []byte("l")
 
 func (s *lockStores) holder() string { return string(s.do(kv.AppendGet(nil, lockName)).Value) }
 
-func requestOf(owner string) locks.Request {
-	return locks.Request{Name: lockName, Owner: []byte(owner), TTL: 1000, EntryTTL: 1000}
+func requestOf(owner string) protocol.LockRequest {
+	return protocol.LockRequest{Name: lockName, Owner: []byte(owner), TTL: 1000, EntryTTL: 1000}
 }
 
 // lockModel is one lock, with a slice for its queue.
@@ -117,7 +117,7 @@ func TestLocksAgreeWithModel(t *testing.T) {
 		sm    engine.StateMachine
 		owner string
 	}
-	asleep := map[waiter]notice.Pending{}
+	asleep := map[waiter]upkeep.NewsPending{}
 	for i := range 3000 {
 		owner, n := fmt.Sprint(rng.IntN(10)), rng.IntN(20)
 		if n >= 9 && m.holder != "" && rng.IntN(3) > 0 {
@@ -128,7 +128,7 @@ func TestLocksAgreeWithModel(t *testing.T) {
 		case swaps:
 			s.swap()
 		case n < 10:
-			if got := s.do(r.Encode(locks.OpAcquire)); (got.Status == kv.StatusOK) != hasTurn {
+			if got := s.do(r.Encode(protocol.OpAcquire)); (got.Status == kv.StatusOK) != hasTurn {
 				t.Fatalf("step %d: %s gets %v in %+v", i, owner, got.Status, m)
 			}
 			m.deadlines[owner] = s.now + kv.TickMax + r.TTL
@@ -143,7 +143,7 @@ func TestLocksAgreeWithModel(t *testing.T) {
 			}
 		case n < 12:
 			r.EntryTTL = 0
-			s.do(r.Encode(locks.OpRelease))
+			s.do(r.Encode(protocol.OpRelease))
 			m.leave(owner)
 			if m.holder == owner {
 				m.handOver(0)
@@ -152,7 +152,7 @@ func TestLocksAgreeWithModel(t *testing.T) {
 			}
 		case n < 16:
 			r.EntryTTL = 0
-			s.do(r.Encode(locks.OpWithdraw))
+			s.do(r.Encode(protocol.OpWithdraw))
 			m.leave(owner)
 			if hasTurn {
 				m.handOver(m.unused%3 + 1)
@@ -190,7 +190,7 @@ func TestLocksAgreeWithModel(t *testing.T) {
 		}
 		for _, sm := range []engine.StateMachine{s.memory, s.disk} {
 			if _, err := sm.Query(nil, r.EncodeAwait()); err != nil {
-				asleep[waiter{sm, owner}] = err.(notice.Pending)
+				asleep[waiter{sm, owner}] = err.(upkeep.NewsPending)
 			}
 			got, _ := kv.DecodeStats(query(t, sm, kv.AppendQueryStats(nil)))
 			if int(got.Live) != len(m.queue)+min(len(m.queue), 1)+min(len(m.holder), 1) || got.Deleted > 1 {
@@ -206,33 +206,33 @@ func TestLockKeepsOrder(t *testing.T) {
 	s := newLockStores(t)
 	paused := requestOf("c")
 	paused.EntryTTL = 1
-	for _, r := range []locks.Request{requestOf("a"), requestOf("b"), paused, requestOf("d")} {
-		if result := s.do(r.Encode(locks.OpAcquire)); r.EntryTTL == 1 {
+	for _, r := range []protocol.LockRequest{requestOf("a"), requestOf("b"), paused, requestOf("d")} {
+		if result := s.do(r.Encode(protocol.OpAcquire)); r.EntryTTL == 1 {
 			paused.Ticket, _ = binary.Uvarint(result.Value)
 		}
 	}
 	s.tick()
 	s.tick()
-	if state := locks.State(query(t, s.memory, paused.Encode(locks.QueryState))[0]); state != locks.Retry {
+	if state := protocol.LockState(query(t, s.memory, paused.Encode(protocol.LockQuery))[0]); state != protocol.LockRetry {
 		t.Fatalf("a waiter without an entry has the state %d", state)
 	}
-	s.do(paused.Encode(locks.OpAcquire))
+	s.do(paused.Encode(protocol.OpAcquire))
 	sample, err := os.ReadFile("testdata/level3.snapshot")
 	if got := kv.Freeze(t, s.memory); err != nil || !bytes.Equal(got, sample) {
 		t.Fatalf("snapshot\n%q, want\n%q (%v)", got, sample, err)
 	}
 	s.restore(sample, sample)
 	s.do(kv.AppendQuota(nil, 1))
-	if r := s.do(requestOf("e").Encode(locks.OpAcquire)); r.Status != kv.StatusQuota {
+	if r := s.do(requestOf("e").Encode(protocol.OpAcquire)); r.Status != kv.StatusQuota {
 		t.Errorf("a new waiter in a full store: %v", r.Status)
 	}
 	for i, owner := range []string{"a", "b", "c", "d"} {
-		if r := s.do(requestOf(owner).Encode(locks.OpRelease)); r.Status != kv.StatusOK || r.Version != uint64(i+2) {
+		if r := s.do(requestOf(owner).Encode(protocol.OpRelease)); r.Status != kv.StatusOK || r.Version != uint64(i+2) {
 			t.Errorf("%s releases: %+v", owner, r)
 		}
 	}
 	s.swap()
-	if r := s.do(requestOf("a").Encode(locks.OpAcquire)); r.Status != kv.StatusMismatch {
+	if r := s.do(requestOf("a").Encode(protocol.OpAcquire)); r.Status != kv.StatusMismatch {
 		t.Errorf("a command that arrives after its owner's release: %v", r.Status)
 	}
 }
@@ -244,19 +244,19 @@ func TestLockSurvivesOverwrittenQueue(t *testing.T) {
 		for range 5 {
 			r := requestOf(fmt.Sprint(rng.IntN(30)))
 			r.Ticket = rng.Uint64N(2) * rng.Uint64N(500)
-			s.do(r.Encode(locks.OpAcquire + byte(rng.IntN(1+rng.IntN(3)))))
+			s.do(r.Encode(protocol.OpAcquire + byte(rng.IntN(1+rng.IntN(3)))))
 		}
 		page, _ := kv.DecodeRangePage(query(t, s.memory, kv.AppendQueryLive(nil, nil, nil, 0, 0)))
 		to, from := page.Rows[rng.IntN(len(page.Rows))], page.Rows[rng.IntN(len(page.Rows))]
 		s.do(kv.AppendPutIf(nil, to.Key, from.Value, kv.PutOptions{TTL: 1}))
-		s.do(requestOf(s.holder()).Encode(locks.OpRelease))
+		s.do(requestOf(s.holder()).Encode(protocol.OpRelease))
 		s.tick()
 	}
 	for range 5 {
 		s.tick()
 	}
 	s.swap()
-	if r := s.do(requestOf("last").Encode(locks.OpAcquire)); r.Status != kv.StatusOK {
+	if r := s.do(requestOf("last").Encode(protocol.OpAcquire)); r.Status != kv.StatusOK {
 		t.Errorf("the lock stays taken: %+v", r)
 	}
 }

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 
-	"github.com/paxbench/paxbench/engine/internal/notice"
-	"github.com/paxbench/paxbench/engine/kv/internal/locks"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
 )
 
 // lockWaits holds the waiters that this replica must wake, by the lock's name. It is no part of the replicated state.
@@ -13,13 +13,13 @@ import (
 type lockWaits map[string]*lockWait
 
 type lockWait struct {
-	first locks.ID // of the queue; that waiter may be using another replica
-	news  map[locks.ID]chan struct{}
+	first protocol.LockID // of the queue; that waiter may be using another replica
+	news  map[protocol.LockID]chan struct{}
 
 	checkAt uint64 // when expireAwaited must look at the lock, on the store's clock
 }
 
-func (ws lockWaits) wake(name []byte, id locks.ID) {
+func (ws lockWaits) wake(name []byte, id protocol.LockID) {
 	if w := ws[string(name)]; w != nil && w.news[id] != nil {
 		close(w.news[id])
 		delete(w.news, id)
@@ -52,7 +52,7 @@ func (ws lockWaits) reset() {
 }
 
 // changed wakes the waiters whose state may have changed, after id has joined or left the queue.
-func (q *lockQueue) changed(id locks.ID) {
+func (q *lockQueue) changed(id protocol.LockID) {
 	root, _ := q.load(rootID)
 	waits := q.x.lockWaits
 	if w := waits[string(root.text)]; w != nil {
@@ -65,28 +65,28 @@ func (q *lockQueue) changed(id locks.ID) {
 func (q *lockQueue) taken(name []byte) bool { return q.x.visible(q.x.store.peek(name)).present }
 
 // state returns the state of an owner that does not hold the lock, and the queue's root.
-func (q *lockQueue) state(id locks.ID) (locks.State, queueEntry) {
+func (q *lockQueue) state(id protocol.LockID) (protocol.LockState, queueEntry) {
 	_, queued := q.load(id)
 	root, _ := q.load(rootID)
 	switch {
 	case !queued || id == rootID:
-		return locks.Retry, root
+		return protocol.LockRetry, root
 	case root.next != id || q.taken(root.text):
-		return locks.Waiting, root
+		return protocol.LockWaiting, root
 	case root.yieldedAt == q.x.visible(q.x.store.peek(root.text)).version:
-		return locks.Yielding, root
+		return protocol.LockYielding, root
 	}
-	return locks.Retry, root
+	return protocol.LockRetry, root
 }
 
-// awaitLock answers locks.QueryAwait.
+// awaitLock answers protocol.LockAwait.
 func (x *executor) awaitLock(ids []byte) error {
 	if len(ids) != 2*idBytes {
 		return ErrQuery
 	}
-	id := locks.ID(ids[idBytes:])
-	state, root := x.queueOf(locks.ID(ids)).state(id)
-	if state != locks.Waiting {
+	id := protocol.LockID(ids[idBytes:])
+	state, root := x.queueOf(protocol.LockID(ids)).state(id)
+	if state != protocol.LockWaiting {
 		return nil
 	}
 	if x.lockWaits == nil {
@@ -94,25 +94,25 @@ func (x *executor) awaitLock(ids []byte) error {
 	}
 	w := x.lockWaits[string(root.text)]
 	if w == nil {
-		w = &lockWait{first: root.next, news: map[locks.ID]chan struct{}{}}
+		w = &lockWait{first: root.next, news: map[protocol.LockID]chan struct{}{}}
 		x.lockWaits[string(root.text)] = w
 	}
 	if w.news[id] == nil {
 		w.news[id] = make(chan struct{})
 	}
-	return notice.Pending(w.news[id])
+	return upkeep.NewsPending(w.news[id])
 }
 
-// queryLock answers locks.QueryState.
+// queryLock answers protocol.LockQuery.
 func (x *executor) queryLock(dst, req []byte) ([]byte, error) {
 	name, args, _ := cutBytes(req)
-	r, ok := locks.Decode(name, args)
+	r, ok := protocol.DecodeLockRequest(name, args)
 	if !ok {
 		return dst, ErrQuery
 	}
-	key, state := x.visible(x.store.lookup(name)), locks.Granted
+	key, state := x.visible(x.store.lookup(name)), protocol.LockGranted
 	if !bytes.Equal(key.value, r.Owner) {
-		state, _ = x.queueOf(locks.IDOf(name)).state(locks.IDOf(r.Owner))
+		state, _ = x.queueOf(protocol.LockIDOf(name)).state(protocol.LockIDOf(r.Owner))
 	}
 	return binary.AppendUvarint(append(dst, byte(state)), key.version), nil
 }

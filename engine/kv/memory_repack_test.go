@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
-	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
+	"github.com/paxbench/paxbench/internal/feature"
 )
 
 // Replicas repack at different times. Whatever happens between two passes, the results and the snapshots must be the same
@@ -120,11 +120,11 @@ func TestShorterValueFreesMemory(t *testing.T) {
 
 // Receipts count towards no limit. Purging them must free their memory all the same, in lists of any length.
 func TestPurgeFreesMemory(t *testing.T) {
-	for _, length := range []int{receipts.Kept, 3 * receipts.Kept} {
+	for _, length := range []int{protocol.ReceiptKept, 3 * protocol.ReceiptKept} {
 		empty := heapInUse()
 		m := New()
 		m.level = feature.ReceiptExpiry
-		list := make([]byte, length*receipts.Bytes)
+		list := make([]byte, length*protocol.ReceiptBytes)
 		for i := range 1 << 16 {
 			m.execute(nil, AppendPut(nil, le.AppendUint16([]byte(reserved), uint16(i)), list))
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/diskkv"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -421,7 +421,7 @@ func differential(t *testing.T, seed uint64, batches int) {
 func TestStoresAgreeWithModel(t *testing.T) { differential(t, 1, 300) }
 
 func TestStoresAgreeWithModelAtLength(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	for seed := range uint64(40) {
 		differential(t, 2+seed, 500)
 	}

@@ -4,9 +4,8 @@ import (
 	"io"
 
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
-	"github.com/paxbench/paxbench/engine/kv/internal/locks"
-	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
+	"github.com/paxbench/paxbench/internal/feature"
 )
 
 // This file holds all that a store does differently at the levels 0 to 5. No cluster runs at these levels any more, but
@@ -34,7 +33,7 @@ func levelOf(c *Command) uint64 {
 		if c.hasSlack {
 			return feature.ClockSlack
 		}
-	case locks.OpAcquire, locks.OpRelease, locks.OpWithdraw:
+	case protocol.OpAcquire, protocol.OpRelease, protocol.OpWithdraw:
 		return feature.LockQueues
 	case upkeep.OpCeiling:
 		return feature.Shortage
@@ -68,9 +67,9 @@ func (h *head) trustsClocks() bool { return h.level < feature.ReceiptSkew }
 // receiptsKept returns the length up to which a list keeps even old receipts.
 func (h *head) receiptsKept() int {
 	if h.level < feature.ReceiptExpiry {
-		return receipts.Max
+		return protocol.ReceiptsMax
 	}
-	return receipts.Kept
+	return protocol.ReceiptKept
 }
 
 // favorsPlainLocks reports whether a lock that is a conditional write may exceed the ceiling.

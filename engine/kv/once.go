@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
-	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -20,9 +20,9 @@ import (
 // The receipt of a multi has the length of the result's value in place of the version. That value follows in as many
 // more receipts as it needs, where it takes every field but the time.
 const (
-	receiptBytes = receipts.Bytes
+	receiptBytes = protocol.ReceiptBytes
 	requestAt    = 16 // offsets in a receipt
-	timeAt       = receipts.TimeAt
+	timeAt       = protocol.ReceiptTimeAt
 	resultAt     = 32
 
 	receiptValuesMax = 256 // the longest result of a multi that is kept with all values
@@ -49,7 +49,7 @@ func AppendOnce(dst []byte, id string, now time.Time, cmd []byte) []byte {
 // UseQuorumTime is for the engine, which gives the store the time of a majority's clocks.
 func (x *executor) UseQuorumTime(now func() (unixNano int64, ok bool)) { x.quorumTime = now }
 
-// appendTime answers changes.QueryTime.
+// appendTime answers protocol.QueryTime.
 func (x *executor) appendTime(dst []byte) []byte {
 	if x.quorumTime == nil {
 		return binary.AppendVarint(dst, time.Now().Unix())
@@ -76,10 +76,10 @@ func (x *executor) once(dst []byte, c *Command) []byte {
 		}
 	}
 	now := int64(le.Uint64(request[timeAt:]))
-	list, ok := receipts.Trim(list, x.receiptsKept(), now, x.trustsClocks())
+	list, ok := protocol.TrimReceipts(list, x.receiptsKept(), now, x.trustsClocks())
 	if !ok {
-		if !x.trustsClocks() && receipts.NeedsMarker(list, now) {
-			x.list = receipts.AppendMarker(append(x.list[:0], list...), now)
+		if !x.trustsClocks() && protocol.NeedsReceiptMarker(list, now) {
+			x.list = protocol.AppendReceiptMarker(append(x.list[:0], list...), now)
 			x.change(x.peekCurrent(c.Key), c.Key, x.list, true, 0)
 		}
 		return appendResult(dst, StatusBusy, 0)
@@ -123,7 +123,7 @@ func (x *executor) purgeReceipts(dst []byte, part uint64, now int64) []byte {
 		if r == nil || r.valueLen() == 0 {
 			continue
 		}
-		if !receipts.Old(r.value(), now) {
+		if !protocol.ReceiptIsOld(r.value(), now) {
 			kept++
 			continue
 		}

@@ -4,8 +4,8 @@ import (
 	"unsafe"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // A command causes two cache misses, one for its key's index entry and one for its record. To hide them, commands pass

@@ -7,9 +7,7 @@ import (
 	"fmt"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/fields"
-	"github.com/paxbench/paxbench/engine/kv/internal/changes"
-	"github.com/paxbench/paxbench/engine/kv/internal/locks"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -222,13 +220,13 @@ func (x *executor) Query(dst, req []byte) (_ []byte, err error) {
 		dst, err = x.queryScan(dst, req[1:])
 	case isRange:
 		dst = x.appendPage(dst, keys)
-	case req[0] == changes.QueryAwait || req[0] == changes.QueryNext:
+	case req[0] == protocol.WatchAwait || req[0] == protocol.WatchNext:
 		dst, err = x.queryChanges(dst, req)
-	case req[0] == locks.QueryAwait:
+	case req[0] == protocol.LockAwait:
 		err = x.awaitLock(req[1:])
-	case req[0] == locks.QueryState:
+	case req[0] == protocol.LockQuery:
 		dst, err = x.queryLock(dst, req[1:])
-	case req[0] == changes.QueryTime && len(req) == 1:
+	case req[0] == protocol.QueryTime && len(req) == 1:
 		dst = x.appendTime(dst)
 	case req[0] == queryDigest && len(req) == 1:
 		dst = appendDigest(dst, Digest{uint64(x.hash), x.slot, x.rows, x.commands})
@@ -316,10 +314,10 @@ func appendRow(dst []byte, it item, values bool) []byte {
 	return wire.AppendCommand(dst, it.value)
 }
 
-// decoder reports the failures of a fields.Decoder as ErrMalformed.
-type decoder struct{ fields.Decoder }
+// decoder reports the failures of a wire.FieldDecoder as ErrMalformed.
+type decoder struct{ wire.FieldDecoder }
 
-func decode(p []byte) decoder { return decoder{fields.Decoder{Rest: p}} }
+func decode(p []byte) decoder { return decoder{wire.FieldDecoder{Rest: p}} }
 
 func (d *decoder) err() error {
 	if d.Bad {

@@ -3,7 +3,7 @@ package kv
 import (
 	"sync/atomic"
 
-	"github.com/paxbench/paxbench/internal/base/huge"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // records stores records by position, and supports cheap read-only views for snapshots. One goroutine owns it. Other
@@ -137,7 +137,7 @@ func (m *records) allocSmall(units int) ref {
 		if len(m.chunks) > 0 {
 			next = min(2*len(m.chunks[len(m.chunks)-1]), chunkBytesMax)
 		}
-		m.chunks = append(m.chunks, huge.Make[byte](next))
+		m.chunks = append(m.chunks, machine.MakeHuge[byte](next))
 		m.used = 0
 	}
 	at := ref(len(m.chunks)-1)<<32 | ref(m.used) | ref(units)

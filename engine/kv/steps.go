@@ -8,12 +8,12 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/paxbench/paxbench/engine/internal/cleanup"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 )
 
 // Prefix deletion, compaction and expiry may concern any number of keys, so each command does only one step. The steps
 // in one call of Apply share workMax units of work. A key costs one, and one more for each workBytes of its record.
-// The proposer can ask for a smaller step; see package cleanup.
+// The proposer can ask for a smaller step; see package upkeep.
 const (
 	workMax   = 4096
 	workBytes = 2048
@@ -54,11 +54,11 @@ func (x *executor) runSized(dst []byte, c *Command) []byte {
 	x.header = c.step
 	x.handled = 0
 	dst = x.run(dst, c)
-	x.header = cleanup.Header{}
+	x.header = upkeep.Header{}
 	if Status(dst[start]) != StatusOK {
 		return dst
 	}
-	return cleanup.Trailer{Keys: x.handled, Created: uint32(x.nextRow)}.Append(dst)
+	return upkeep.Trailer{Keys: x.handled, Created: uint32(x.nextRow)}.Append(dst)
 }
 
 // step calls fn for the first keys that seq yields, until within returns false or the work is used up. It returns their

@@ -9,14 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/cleanup"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/engine/kv/internal/locks"
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
+	"github.com/paxbench/paxbench/internal/feature"
 )
 
-func sized(keys int, cmd []byte) []byte { return cleanup.Header{Keys: keys}.Wrap(cmd) }
+func sized(keys int, cmd []byte) []byte { return upkeep.Header{Keys: keys}.Wrap(cmd) }
 
 // Both stores must handle exactly the keys that a header allows. Below the level, they must refuse it as v0.8.0 does.
 func TestSizedSteps(t *testing.T) {
@@ -45,10 +44,10 @@ func TestSizedSteps(t *testing.T) {
 	}
 	refused(sample, sized(1, once), sized(1, compact), sized(1, kv.AppendTick(nil, 0, 1)), expire)
 	s.level = feature.SizedSteps
-	refused(sized(0, compact), sized(cleanup.KeysMax+1, compact), sized(1, sized(1, compact)),
+	refused(sized(0, compact), sized(upkeep.KeysMax+1, compact), sized(1, sized(1, compact)),
 		sized(1, kv.AppendDeleteIf(nil, nil, 0)), kv.AppendOnce(nil, "id", time.Now(), sample))
 	result := func(plain string, keys int, created uint32) []byte {
-		return cleanup.Trailer{Keys: keys, Created: created}.Append([]byte(plain))
+		return upkeep.Trailer{Keys: keys, Created: created}.Append([]byte(plain))
 	}
 	s.tick()
 	for i, x := range []struct {
@@ -89,7 +88,7 @@ func TestStoresAgreeOnRandomSteps(t *testing.T) {
 		case 0:
 			return sized(size, kv.AppendCompact(nil))
 		case 1:
-			return cleanup.Header{Keys: size, From: key()}.Wrap(kv.AppendDeletePrefix(nil, key()[:2], nil))
+			return upkeep.Header{Keys: size, From: key()}.Wrap(kv.AppendDeletePrefix(nil, key()[:2], nil))
 		case 2:
 			return sized(size, kv.AppendOnce(nil, string(key()), time.Time{}, kv.AppendDeletePrefix(nil, []byte("k1"), nil)))
 		case 3:
@@ -106,7 +105,7 @@ func TestStoresAgreeOnRandomSteps(t *testing.T) {
 	outOfTurn := 0
 	for i := range 1000 {
 		r := requestOf(fmt.Sprint(rng.IntN(10)))
-		cmds := append(proposed, r.Encode(locks.OpAcquire))
+		cmds := append(proposed, r.Encode(protocol.OpAcquire))
 		outOfTurn += len(proposed)
 		proposed = nil
 		for range rng.IntN(16) {

@@ -5,7 +5,7 @@ import (
 	"iter"
 	"math"
 
-	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -137,7 +137,7 @@ func (c *counts) add(key []byte, valueLen int, flags byte, n uint64) {
 // weight returns the bytes that a record counts towards the quota. Receipts have their own bound and users
 // cannot delete them, so they don't count.
 func weight(key []byte, valueLen int) uint64 {
-	if holdsReceipts(key) && valueLen <= receipts.ListBytesMax {
+	if holdsReceipts(key) && valueLen <= protocol.ReceiptListBytesMax {
 		return 0
 	}
 	return uint64(recordHeadBytes + len(key) + valueLen)

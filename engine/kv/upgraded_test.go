@@ -14,10 +14,9 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/kv/internal/locks"
-	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
-	"github.com/paxbench/paxbench/internal/base/feature"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
+	"github.com/paxbench/paxbench/internal/feature"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -152,7 +151,7 @@ func TestCompactionFreesMemory(t *testing.T) {
 
 // A queue uses each key once. With compaction, memory and the time of a round must follow the live keys.
 func TestTenMillionPutsAndDeletions(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	const live, round = 10_000, 100_000
 	before, m := heapBytes(), New()
 	runEach(t, m, 0, live, putOf)
@@ -182,7 +181,7 @@ func TestReceiptsAreBounded(t *testing.T) {
 		cmd[4], cmd[5] = 0, 0 // the same list for all
 		return run(t, m, cmd)
 	}
-	for id := range receipts.Max {
+	for id := range protocol.ReceiptsMax {
 		once(id, 0)
 	}
 	expect(t, once(100, 10*time.Minute), StatusBusy, 0, "")
@@ -191,7 +190,7 @@ func TestReceiptsAreBounded(t *testing.T) {
 	expect(t, once(100, 11*time.Minute), StatusOK, 65, le64(65))
 	expect(t, once(1, 11*time.Minute), StatusOK, 2, le64(2))
 	want := engine.StateSize{Bytes: 32 + 1 + 8, Keys: 1}
-	if list := lookup(t, m, []byte("\xff\xff\x00\x00")); len(list.Value) != receipts.Max*receiptBytes || m.StateSize() != want {
+	if list := lookup(t, m, []byte("\xff\xff\x00\x00")); len(list.Value) != protocol.ReceiptsMax*receiptBytes || m.StateSize() != want {
 		t.Errorf("the list has %d bytes, and the store %+v", len(list.Value), m.StateSize())
 	}
 }
@@ -315,8 +314,8 @@ func TestSampleOfLevel2(t *testing.T) {
 func TestLevel2IsUnchanged(t *testing.T) {
 	m, start := New(), time.Unix(1e9, 0)
 	apply(t, m, 1, batch(t, block(1, 1, putOf(key(0)))).WithLevel(2))
-	for _, op := range []byte{locks.OpAcquire, locks.OpRelease, locks.OpWithdraw} {
-		expect(t, run(t, m, locks.Request{Name: key(1), Owner: key(2)}.Encode(op)), StatusMalformed, 0, "")
+	for _, op := range []byte{protocol.OpAcquire, protocol.OpRelease, protocol.OpWithdraw} {
+		expect(t, run(t, m, protocol.LockRequest{Name: key(1), Owner: key(2)}.Encode(op)), StatusMalformed, 0, "")
 	}
 	once := func(id int, at time.Time) Result {
 		cmd := AppendOnce(nil, fmt.Sprint(id), at, putOf(key(0)))
@@ -324,12 +323,12 @@ func TestLevel2IsUnchanged(t *testing.T) {
 		return run(t, m, cmd)
 	}
 	once(0, start.AddDate(1, 0, 0))
-	for id := range receipts.Max - 1 {
+	for id := range protocol.ReceiptsMax - 1 {
 		once(1+id, start)
 	}
 	expect(t, once(100, start.Add(time.Hour)), StatusBusy, 0, "")
 	expect(t, once(100, start.Add(-time.Hour)), StatusBusy, 0, "")
-	if list := lookup(t, m, []byte("\xff\xff\x00\x00")); list.Version != receipts.Max {
+	if list := lookup(t, m, []byte("\xff\xff\x00\x00")); list.Version != protocol.ReceiptsMax {
 		t.Errorf("the list was written %d times", list.Version)
 	}
 }

@@ -3,35 +3,35 @@ package kv
 import (
 	"cmp"
 
-	"github.com/paxbench/paxbench/engine/internal/notice"
-	"github.com/paxbench/paxbench/engine/kv/internal/changes"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
 )
 
-// queryChanges answers the queries of package changes.
+// queryChanges answers the queries of watches.
 func (x *executor) queryChanges(dst, req []byte) ([]byte, error) {
-	var q changes.Request
+	var q protocol.WatchRequest
 	if !q.Decode(req) {
 		return dst, ErrQuery
 	}
 	f := x.feeds.open(q.FeedPrefix(), x.slot)
 	if f == nil {
-		return dst, notice.ErrFull
+		return dst, upkeep.ErrTooManyWatches
 	}
 	_, start := f.after(q.Slot)
 	lost := q.Slot < f.from || q.Slot > x.slot || q.Skip > uint64(len(f.rows)-start)
-	a := changes.Answer{Position: changes.Position{Slot: x.slot}}
+	a := protocol.WatchAnswer{Position: protocol.Position{Slot: x.slot}}
 	switch {
-	case req[0] == changes.QueryAwait && !lost && start == len(f.rows):
+	case req[0] == protocol.WatchAwait && !lost && start == len(f.rows):
 		if f.news == nil {
 			f.news = make(chan struct{})
 		}
-		return dst, notice.Pending(f.news)
-	case req[0] == changes.QueryAwait:
+		return dst, upkeep.NewsPending(f.news)
+	case req[0] == protocol.WatchAwait:
 		return dst, nil
 	case lost:
-		a.Status = changes.Lost
+		a.Status = protocol.WatchLost
 	case q.Listing && x.floorSlot > uint64(q.Since):
-		a.Status = changes.Gone
+		a.Status = protocol.WatchGone
 	default:
 		start += int(q.Skip)
 		rows, end := ScanPage{d: decode(f.rows[start:])}, start
@@ -43,7 +43,7 @@ func (x *executor) queryChanges(dst, req []byte) ([]byte, error) {
 				if first > start { // end with a slot if possible, because a watch has a position only there
 					end = first
 				}
-				a.Status, a.Position = changes.More, changes.Position{Slot: row.Slot - 1, Skip: uint64(end - first)}
+				a.Status, a.Position = protocol.WatchMore, protocol.Position{Slot: row.Slot - 1, Skip: uint64(end - first)}
 				break
 			}
 			end = next
@@ -53,10 +53,10 @@ func (x *executor) queryChanges(dst, req []byte) ([]byte, error) {
 		}
 		a.Changes = f.rows[start:end]
 	}
-	if dst = a.Append(dst); q.Listing && a.Status == changes.Current {
+	if dst = a.Append(dst); q.Listing && a.Status == protocol.WatchCurrent {
 		r := keyRange{prefix: q.Prefix, from: append(q.Prefix, q.Cursor...), limit: rangeRowsMax, budget: q.Budget,
 			overdraw: q.Overdraw}
-		if q.Since != changes.Nowhere {
+		if q.Since != protocol.Nowhere {
 			r.deleted, r.watch, r.after = true, true, q.Since
 		}
 		dst = x.appendPage(dst, r)

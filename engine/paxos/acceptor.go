@@ -1,8 +1,8 @@
 package paxos
 
 import (
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // acceptor makes promises and casts votes (Paxos Made Simple, section 2.2).

@@ -3,8 +3,8 @@ package paxos
 import (
 	"fmt"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // auxiliaries identifies the auxiliary acceptors (Lamport and Massa, Cheap Paxos, DSN 2004; PALF calls them arbitration

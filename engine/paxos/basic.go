@@ -5,8 +5,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // basic implements ModeBasic, in which each slot is an independent Paxos instance. Any node may propose, and it runs

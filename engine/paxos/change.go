@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // This file implements the leader's part of a membership change. A change goes through the steps below. If it stalls

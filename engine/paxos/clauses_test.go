@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/base/doubt"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -675,7 +675,7 @@ func TestCandidateNeedsWhatAuxiliariesForgot(t *testing.T) {
 
 // withTornTail returns a node that is collecting replies after an unfinished write.
 func withTornTail(t *testing.T, options string, id wire.NodeID) *Replica {
-	r, _ := requesting(t, options, id, doubt.SawUnfinished)
+	r, _ := requesting(t, options, id, remedy.SawUnfinished)
 	return r
 }
 

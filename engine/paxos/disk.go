@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // This file tracks the replica's disk, and tells a disk that hangs from one that is as slow as the others. A node whose

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // slowDisks runs a cluster in which each write of node i takes ticks[i] ticks, with a client that proposes one value at a
@@ -39,9 +39,9 @@ func (c *simCluster) slowDisks(ticks []int, rounds int) int {
 // If every quorum has a slow disk, a leader or a candidate that gave up would be replaced by one that does no better, and
 // nothing would be chosen. Once the disks are fast again, a disk that hangs must be noticed as early as before.
 func TestSlowDisks(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	seeds := *seedsFlag / 300
-	if !testlong.Enabled() {
+	if !testutil.LongEnabled() {
 		seeds = min(seeds, 1)
 	}
 	for _, mode := range []Mode{ModeMulti, ModeFast, ModeBasic} {

@@ -1,21 +1,21 @@
 package paxos
 
 import (
-	"github.com/paxbench/paxbench/internal/base/doubt"
-	"github.com/paxbench/paxbench/wire/plant"
+	"github.com/paxbench/paxbench/internal/plant"
+	"github.com/paxbench/paxbench/internal/remedy"
 )
 
 // This file collects the evidence that a replica has lost votes, and starts the recovery that the verdict calls for.
 
 // doubts holds the evidence against a replica's log. Only a completed recovery removes any.
 type doubts struct {
-	evidence doubt.Evidence
-	verdict  doubt.Verdict // always evidence.Verdict(), which is too slow to call for each message
-	why      string        // describes the evidence that has led to the verdict
+	evidence remedy.Evidence
+	verdict  remedy.Verdict // always evidence.Verdict(), which is too slow to call for each message
+	why      string         // describes the evidence that has led to the verdict
 }
 
 // add notes further evidence, and reports whether it has changed the verdict.
-func (d *doubts) add(e doubt.Evidence, why string) (changed bool) {
+func (d *doubts) add(e remedy.Evidence, why string) (changed bool) {
 	d.evidence |= e
 	if d.evidence.Verdict() == d.verdict {
 		return false
@@ -26,21 +26,21 @@ func (d *doubts) add(e doubt.Evidence, why string) (changed bool) {
 }
 
 // on reports whether the replica is recovering.
-func (d *doubts) on() bool { return d.verdict != doubt.Intact }
+func (d *doubts) on() bool { return d.verdict != remedy.Intact }
 
 // tornTail reports whether the rules of torn_tail.go may end the recovery.
 func (d *doubts) tornTail() bool { return d.verdict.BestEffort() }
 
 // unsynced reports whether a reboot under relaxed fsync explains why the log lacks records.
-func (d *doubts) unsynced() bool { return d.tornTail() && d.evidence.Has(doubt.SawReboot) }
+func (d *doubts) unsynced() bool { return d.tornTail() && d.evidence.Has(remedy.SawReboot) }
 
 // onlyUnfinished reports whether the log lacks nothing but its last write.
 func (d *doubts) onlyUnfinished() bool {
-	return d.verdict == doubt.Unfinished && !d.evidence.Has(doubt.SawReboot|doubt.SawMove)
+	return d.verdict == remedy.UnfinishedWrite && !d.evidence.Has(remedy.SawReboot|remedy.SawMove)
 }
 
 // onCopy reports whether the log is a copy, or no better than one.
-func (d *doubts) onCopy() bool { return d.evidence.Has(doubt.SawMove | doubt.SawCopy) }
+func (d *doubts) onCopy() bool { return d.evidence.Has(remedy.SawMove | remedy.SawCopy) }
 
 // lostVotes reports whether this replica is recovering from more than an unfinished write.
 func (rc *recovery) lostVotes() bool { return rc.state.on() && !rc.state.tornTail() }
@@ -48,7 +48,7 @@ func (rc *recovery) lostVotes() bool { return rc.state.on() && !rc.state.tornTai
 // start begins the recovery that the state loaded from disk needs, if any.
 func (rc *recovery) start(st *State) {
 	switch d := st.doubts; {
-	case d.verdict == doubt.Vouched:
+	case d.verdict == remedy.Vouched:
 		rc.state.doubts = d
 		rc.vouched()
 	case d.tornTail() && rc.c.Self != noNode:
@@ -70,7 +70,7 @@ func (r *Replica) Doubt(why string) {
 // progress of any lesser recovery.
 func (rc *recovery) startRecovering(why string) {
 	d := rc.state.doubts
-	if !d.add(doubt.SawReport, why) {
+	if !d.add(remedy.SawReport, why) {
 		return
 	}
 	rc.host.becomePassive("it may have lost votes")
@@ -83,8 +83,8 @@ func (rc *recovery) startRecovering(why string) {
 // replica is recovering already, because the peer may have forgotten it by the next start.
 func (rc *recovery) lostRecords(why string) {
 	rc.startRecovering(why)
-	if !rc.state.evidence.Has(doubt.SawMissing) {
-		rc.state.add(doubt.SawMissing, why)
+	if !rc.state.evidence.Has(remedy.SawMissing) {
+		rc.state.add(remedy.SawMissing, why)
 		rc.event(Event{Kind: EventOutdated, Reason: why})
 	}
 }
@@ -94,7 +94,7 @@ func (rc *recovery) lostRecords(why string) {
 func (rc *recovery) lacksRecords(why string) {
 	if !rc.state.unsynced() {
 		rc.lostRecords(why)
-	} else if rc.state.add(doubt.SawCopy, why) {
+	} else if rc.state.add(remedy.SawCopy, why) {
 		rc.event(Event{Kind: EventTornTail, Reason: why})
 	}
 }

@@ -4,14 +4,14 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/base/doubt"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // mark is a method of State, with the verdict that it causes alone.
 type mark struct {
 	set     func(*State, string)
-	verdict doubt.Verdict
+	verdict remedy.Verdict
 }
 
 // inEveryOrder calls fn with each ordering of each subset of rest, appended to chosen.
@@ -26,41 +26,41 @@ func inEveryOrder(chosen, rest []mark, fn func([]mark)) {
 // evidence from a peer. A mark that hid a graver one, or the peer's evidence, would let it vote too early.
 func TestNoDoubtHidesAnother(t *testing.T) {
 	marks := []mark{
-		{func(s *State, _ string) { s.Vouch() }, doubt.Vouched},
-		{(*State).TornTail, doubt.Unfinished},
-		{(*State).Rebooted, doubt.Rebooted},
-		{(*State).Moved, doubt.Moved},
-		{(*State).Copied, doubt.Copied},
-		{(*State).Suspect, doubt.Damaged},
+		{func(s *State, _ string) { s.Vouch() }, remedy.Vouched},
+		{(*State).TornTail, remedy.UnfinishedWrite},
+		{(*State).Rebooted, remedy.Rebooted},
+		{(*State).Moved, remedy.Moved},
+		{(*State).Copied, remedy.Copied},
+		{(*State).Suspect, remedy.Damaged},
 	}
 	later := wire.AppendIncarnation(nil, wire.Incarnation{Node: 1, Number: 2 * vouchJump})
 	reports := []struct {
 		name           string
 		give           func(*Replica)
-		want, unsynced doubt.Verdict // an unsynced log is expected to lack its last records
+		want, unsynced remedy.Verdict // an unsynced log is expected to lack its last records
 	}{
-		{"nothing", func(*Replica) {}, doubt.Intact, doubt.Intact},
-		{"the handshake", func(r *Replica) { r.Doubt("test") }, doubt.Damaged, doubt.Damaged},
+		{"nothing", func(*Replica) {}, remedy.Intact, remedy.Intact},
+		{"the handshake", func(r *Replica) { r.Doubt("test") }, remedy.Damaged, remedy.Damaged},
 		{"a lost vote", func(r *Replica) {
 			r.recovery.checkSeen(&wire.Message{Slot: 5, Incarnations: r.incarnations.stamp})
-		}, doubt.Damaged, doubt.Copied},
+		}, remedy.Damaged, remedy.Copied},
 		{"a later incarnation", func(r *Replica) {
 			r.recovery.noteIncarnations(&wire.Message{Incarnations: later})
-		}, doubt.Damaged, doubt.Copied},
+		}, remedy.Damaged, remedy.Copied},
 	}
 	config := played(t, "cluster nodes=3").c.node(1).r.Config()
 	inEveryOrder(nil, marks, func(order []mark) {
 		for _, report := range reports {
 			st := NewState(0)
-			verdicts := []doubt.Verdict{doubt.Intact}
+			verdicts := []remedy.Verdict{remedy.Intact}
 			for _, m := range order {
 				m.set(st, "test")
 				verdicts = append(verdicts, m.verdict)
 			}
 			want := max(slices.Max(verdicts), report.want)
-			if slices.Contains(verdicts, doubt.Vouched) {
-				want = max(doubt.Vouched, report.want)
-			} else if slices.Contains(verdicts, doubt.Rebooted) {
+			if slices.Contains(verdicts, remedy.Vouched) {
+				want = max(remedy.Vouched, report.want)
+			} else if slices.Contains(verdicts, remedy.Rebooted) {
 				want = max(slices.Max(verdicts), report.unsynced)
 			}
 			r := New(config, st)

@@ -3,8 +3,8 @@ package paxos
 import (
 	"cmp"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // election tracks the current leader and decides when to elect a new one (Paxos Made Simple, section 2.4). The proposer

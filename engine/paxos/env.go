@@ -3,8 +3,8 @@ package paxos
 import (
 	"slices"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // env is the environment that all roles share: the configuration, the time, the peers, and the output that collects

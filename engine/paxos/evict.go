@@ -1,8 +1,8 @@
 package paxos
 
 import (
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // Eviction keeps only the most recent values of the log in memory. The records on disk hold the same bytes.

@@ -5,8 +5,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // fast implements Fast Paxos (Lamport, 2006). The leader, also called the coordinator, runs phase 1 once for all slots

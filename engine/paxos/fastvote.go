@@ -1,8 +1,8 @@
 package paxos
 
 import (
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // This file implements the acceptor and the learner for fast rounds. An acceptor votes for the first value that arrives

@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // incarnations tracks the incarnation number of each node. A node starts a new incarnation when it recovers from lost

@@ -3,8 +3,8 @@ package paxos
 import (
 	"bytes"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // This file holds the rules of a single Paxos instance: how an acceptor promises and votes, and how a proposer counts

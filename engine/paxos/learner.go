@@ -3,8 +3,8 @@ package paxos
 import (
 	"fmt"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // learner determines which values are chosen (Paxos Made Simple, section 2.3) and delivers them in slot order. It

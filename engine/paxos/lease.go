@@ -3,9 +3,9 @@ package paxos
 import (
 	"math"
 
-	"github.com/paxbench/paxbench/engine/paxos/lease"
+	"github.com/paxbench/paxbench/engine/internal/lease"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // grantor grants leases to leaders and remembers the latest grant. While a leader holds the lease, no other node can

@@ -3,7 +3,6 @@ package paxos
 import (
 	"cmp"
 
-	"github.com/paxbench/paxbench/internal/base/dial"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -26,7 +25,7 @@ type Link struct {
 // link is a Link, and what follows from its recent states.
 type link struct {
 	Link
-	dialed   dial.State
+	dialed   wire.DialState
 	arrived  horizon // the peer has had time to read what was sent before this
 	answered horizon // in both directions, there has also been time for a disk write and a reply
 }
@@ -62,7 +61,7 @@ func (r *Replica) Links(state func(peer wire.NodeID) Link) {
 }
 
 // SetDialState tells the replica what the transport has observed when it last connected to a peer.
-func (r controls) SetDialState(peer wire.NodeID, s dial.State) {
+func (r controls) SetDialState(peer wire.NodeID, s wire.DialState) {
 	if i := r.index(peer); i >= 0 {
 		r.peers[i].link.dialed = s
 	}

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // This file tracks which nodes decide which slots. docs/internals/protocol.md explains why membership changes are safe,

@@ -1,8 +1,8 @@
 package paxos
 
 import (
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // multi implements Multi-Paxos (Paxos Made Simple, section 3). A leader runs phase 1 once for all slots, and then only

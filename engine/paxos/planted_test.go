@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // TestPlanted checks that the random schedules and scripted scenarios are able to find bugs. It plants each known bug

@@ -1,8 +1,8 @@
 package paxos
 
 import (
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // proposer runs the elections that make this replica the leader, which is the distinguished proposer of Paxos Made

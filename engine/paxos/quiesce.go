@@ -3,8 +3,8 @@ package paxos
 import (
 	"slices"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // This file implements quiescence. A replica needs ticks only while it is waiting for something. A node may host

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"math/bits"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // nodeSet is a set of nodes. Bit i stands for env.nodes[i].

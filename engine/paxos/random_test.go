@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/paxos/lease"
-	"github.com/paxbench/paxbench/internal/base/doubt"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/engine/internal/lease"
+	"github.com/paxbench/paxbench/internal/remedy"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -47,7 +47,7 @@ var (
 // the faults stop. It runs a fixed range of seeds. With -paxos.for it runs new seeds for that long instead (make search).
 // A failure prints the flags that replay it.
 func TestRandomSchedules(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	variants := slices.DeleteFunc([]variant{multiVariant, changesVariant, fastVariant, basicVariant},
 		func(v variant) bool { return *modeFlag != "" && *modeFlag != v.name })
 	first, n := cmp.Or(*seedFlag, 1), *seedsFlag
@@ -56,7 +56,7 @@ func TestRandomSchedules(t *testing.T) {
 		first, n = cmp.Or(*seedFlag, rand.Uint64N(1<<40)), math.MaxInt64
 	case *seedFlag != 0:
 		n = 1
-	case !testlong.Enabled():
+	case !testutil.LongEnabled():
 		n = min(n, 40)
 	}
 	began, totals := time.Now(), map[string]map[string]int{}
@@ -262,7 +262,7 @@ func (c *simCluster) giveUpWrites() (vouched bool) {
 		return false
 	}
 	for _, nd := range c.nodes {
-		if nd.r.recovery.state.verdict == doubt.Unfinished {
+		if nd.r.recovery.state.verdict == remedy.UnfinishedWrite {
 			c.crash(nd, 0)
 			nd.recoveryReason = ""
 			nd.vouched = true

@@ -3,8 +3,8 @@ package paxos
 import (
 	"slices"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // This file lets a follower or a read replica serve linearizable reads. It asks the leader for a read index (ReadIndex).

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/base/doubt"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -14,7 +14,7 @@ import (
 const counterUnit = 1 << 32 // the lowest incarnation with counter 1
 
 // doubting returns a node of a new cluster, which has just started with the given evidence.
-func doubting(t *testing.T, cluster string, id wire.NodeID, e doubt.Evidence) (*Replica, *recovery) {
+func doubting(t *testing.T, cluster string, id wire.NodeID, e remedy.Evidence) (*Replica, *recovery) {
 	r := played(t, "cluster "+cluster).c.node(id).r
 	var st State
 	st.doubts.add(e, "test")
@@ -24,7 +24,7 @@ func doubting(t *testing.T, cluster string, id wire.NodeID, e doubt.Evidence) (*
 }
 
 // requesting is like doubting, for a node that has sent its request.
-func requesting(t *testing.T, cluster string, id wire.NodeID, e doubt.Evidence) (*Replica, *recovery) {
+func requesting(t *testing.T, cluster string, id wire.NodeID, e remedy.Evidence) (*Replica, *recovery) {
 	r, rc := doubting(t, cluster, id, e)
 	rc.beginAttempt(0)
 	sent(r, 0)
@@ -96,7 +96,7 @@ func TestPollCountsOnlyRecentAnswers(t *testing.T) {
 		"another poll":  {func(rc *recovery) { rc.state.poll.round ^= 1 }, false},
 		"a late answer": {func(rc *recovery) { rc.onPollAnswer(&wire.Message{Round: rc.state.poll.round ^ 1}, 1) }, true},
 	} {
-		_, rc := doubting(t, "nodes=3", 1, doubt.SawDamage)
+		_, rc := doubting(t, "nodes=3", 1, remedy.SawDamage)
 		rc.pollTick()
 		rc.onPollAnswer(&wire.Message{From: 2, Round: rc.state.poll.round}, 1)
 		c.between(rc)
@@ -107,7 +107,7 @@ func TestPollCountsOnlyRecentAnswers(t *testing.T) {
 
 // TestWhoPolls checks which nodes send a poll, to whom and when.
 func TestWhoPolls(t *testing.T) {
-	for e, want := range map[doubt.Evidence]bool{0: false, doubt.SawDamage: true, doubt.SawDamage | doubt.VouchLog: false} {
+	for e, want := range map[remedy.Evidence]bool{0: false, remedy.SawDamage: true, remedy.SawDamage | remedy.VouchLog: false} {
 		r, rc := doubting(t, "nodes=3", 1, e)
 		expect(t, fmt.Sprint("polling when ", e.Verdict()), rc.polling(), want)
 		rc.askAll()
@@ -123,7 +123,7 @@ func TestWhoPolls(t *testing.T) {
 	}
 	expect(t, "two polls to the remaining peers", sent(r, wire.KindBack), 4)
 
-	_, rc := doubting(t, "nodes=3; join", 4, doubt.SawReboot)
+	_, rc := doubting(t, "nodes=3; join", 4, remedy.SawReboot)
 	rc.members.voters = rc.members.announced.without(rc.self)
 	expect(t, "a rebooted non-voter needs no answer", rc.couldFinish(), true)
 }
@@ -131,7 +131,7 @@ func TestWhoPolls(t *testing.T) {
 // TestCopyOfANonVoterPolls checks that a copy sends no request before it has learned whether it was promoted. It would
 // outdate the voter's real log.
 func TestCopyOfANonVoterPolls(t *testing.T) {
-	r, rc := doubting(t, "nodes=3; join", 4, doubt.SawMove)
+	r, rc := doubting(t, "nodes=3; join", 4, remedy.SawMove)
 	r.members.voters = 0b111
 	r.peers[0].prefix = 1
 	r.peers[1].prefix = 1
@@ -147,7 +147,7 @@ func TestLargerRecoveryQuorums(t *testing.T) {
 	q := Quorums{Prepare: 5, Accept: 3, Fast: 3}
 	expect(t, "mode fast", recoveryQuorum(5, q, ModeFast), 5)
 	expect(t, "mode multi", recoveryQuorum(5, q, ModeMulti), 3)
-	_, rc := doubting(t, "nodes=2; join", 3, doubt.SawDamage)
+	_, rc := doubting(t, "nodes=2; join", 3, remedy.SawDamage)
 	rc.members.configs[0] = rc.members.configure(*membershipOf(0, 1, 2))
 	expect(t, "a non-member beside two members", rc.quorum(), 2)
 }
@@ -173,7 +173,7 @@ func TestRepliesCoverEveryChange(t *testing.T) {
 		"a second change":            {[]foundVote{four, {}, five}, false},
 		"a change that has no basis": {[]foundVote{five}, true},
 	} {
-		r, rc := requesting(t, "nodes=3 window=1 alpha=2", 3, doubt.SawDamage)
+		r, rc := requesting(t, "nodes=3 window=1 alpha=2", 3, remedy.SawDamage)
 		markReplied(r, 1, 2)
 		expect(t, name, rc.coversChanges(c.found), c.want)
 		expect(t, name+": status shows a missing reply", r.Status().HealQuorum > 2, !c.want)
@@ -208,7 +208,7 @@ func TestInitialMembersGoOnlyToAJoiner(t *testing.T) {
 		"a later one":    func(_ *recovery, m *wire.Membership) { m.Slot, m.From = 4, 9 },
 		"too large":      func(_ *recovery, m *wire.Membership) { *m = *membershipOf(0, append(most, 99)...) },
 	} {
-		_, rc := doubting(t, "nodes=3; join", 4, doubt.SawDamage)
+		_, rc := doubting(t, "nodes=3; join", 4, remedy.SawDamage)
 		m := membershipOf(0, most...)
 		change(rc, m)
 		rc.adoptInitialMembers(&wire.Message{Members: wire.AppendMembership(nil, m)})
@@ -218,12 +218,12 @@ func TestInitialMembersGoOnlyToAJoiner(t *testing.T) {
 
 // TestStuckIsReportedOnlyWhileTrue checks the event that sends an operator to a remedy which may lose data.
 func TestStuckIsReportedOnlyWhileTrue(t *testing.T) {
-	_, rc := doubting(t, "nodes=3", 1, doubt.SawDamage)
+	_, rc := doubting(t, "nodes=3", 1, remedy.SawDamage)
 	rc.noteRecovering(1)
 	expect(t, "two of three recover", rc.state.stuck, true)
 	rc.noteIntact(1)
 	expect(t, "the peer has recovered", rc.state.stuck, false)
-	_, rc = doubting(t, "nodes=1", 1, doubt.SawDamage)
+	_, rc = doubting(t, "nodes=1", 1, remedy.SawDamage)
 	rc.checkStuck()
 	expect(t, "the cluster may have grown", rc.state.stuck, false)
 }
@@ -264,16 +264,16 @@ func TestStartupCheckWaitsForEachVoter(t *testing.T) {
 // TestOwnIncarnationDuringRecovery checks the numbers that are no sign of a rollback. Taking one for that could halt a
 // cluster after a power loss.
 func TestOwnIncarnationDuringRecovery(t *testing.T) {
-	r, rc := doubting(t, "nodes=3", 1, doubt.SawUnfinished)
+	r, rc := doubting(t, "nodes=3", 1, remedy.SawUnfinished)
 	r.incarnations.set(r.self, counterUnit)
 	rc.onOwnIncarnation(counterUnit+1, &wire.Message{})
-	expect(t, "an abandoned request with our counter", rc.state.verdict, doubt.Unfinished)
+	expect(t, "an abandoned request with our counter", rc.state.verdict, remedy.UnfinishedWrite)
 
-	_, rc = requesting(t, "nodes=3", 1, doubt.SawReboot)
+	_, rc = requesting(t, "nodes=3", 1, remedy.SawReboot)
 	rc.onOwnIncarnation(5*counterUnit, &wire.Message{})
 	expect(t, "the counter after an unsynced request was forgotten", rc.state.attempt/counterUnit, 6)
 
-	r, rc = doubting(t, "nodes=3", 1, doubt.SawDamage|doubt.VouchLog)
+	r, rc = doubting(t, "nodes=3", 1, remedy.SawDamage|remedy.VouchLog)
 	rc.onOwnIncarnation(vouchJump+1, &wire.Message{})
 	expect(t, "adopted while the last record is written", r.incarnations.own(), vouchJump+1)
 	expect(t, "the record that ends the recovery", rc.state.lsn, r.disk.lsn)
@@ -290,18 +290,18 @@ func TestOwnIncarnationDuringRecovery(t *testing.T) {
 func TestDeadlineNeedsAQuorum(t *testing.T) {
 	for _, c := range []struct {
 		quorums  string
-		evidence doubt.Evidence
+		evidence remedy.Evidence
 		replied  []wire.NodeID
 		want     bool
 	}{
-		{"", doubt.SawReboot, []wire.NodeID{2, 3}, true},
-		{"", doubt.SawMove, []wire.NodeID{2, 3, 4}, false},
-		{"", doubt.SawReboot, []wire.NodeID{2}, false},
-		{"", doubt.SawUnfinished, []wire.NodeID{2, 3, 4}, false},
-		{"", doubt.SawUnfinished | doubt.SawReboot, []wire.NodeID{2, 3, 4}, false},
-		{"", doubt.SawCopy, []wire.NodeID{2, 3, 4}, false},
-		{" p1=4 p2=2", doubt.SawReboot, []wire.NodeID{2}, true},
-		{" p1=2 p2=4", doubt.SawReboot, []wire.NodeID{2}, true},
+		{"", remedy.SawReboot, []wire.NodeID{2, 3}, true},
+		{"", remedy.SawMove, []wire.NodeID{2, 3, 4}, false},
+		{"", remedy.SawReboot, []wire.NodeID{2}, false},
+		{"", remedy.SawUnfinished, []wire.NodeID{2, 3, 4}, false},
+		{"", remedy.SawUnfinished | remedy.SawReboot, []wire.NodeID{2, 3, 4}, false},
+		{"", remedy.SawCopy, []wire.NodeID{2, 3, 4}, false},
+		{" p1=4 p2=2", remedy.SawReboot, []wire.NodeID{2}, true},
+		{" p1=2 p2=4", remedy.SawReboot, []wire.NodeID{2}, true},
 	} {
 		r, rc := requesting(t, "nodes=5"+c.quorums, 1, c.evidence)
 		markReplied(r, c.replied...)
@@ -314,7 +314,7 @@ func TestDeadlineNeedsAQuorum(t *testing.T) {
 
 // TestWhatANonVoterWaitsFor checks the waits of a node that may have forgotten its promotion, and of one that cannot have.
 func TestWhatANonVoterWaitsFor(t *testing.T) {
-	r, rc := requesting(t, "nodes=3; join", 4, doubt.SawReboot)
+	r, rc := requesting(t, "nodes=3; join", 4, remedy.SawReboot)
 	r.election.leader = r.nodes[0]
 	r.now += tornTailWait * r.election.ticks()
 	expect(t, "a silent leader", rc.waitedEnough(), true)
@@ -323,12 +323,12 @@ func TestWhatANonVoterWaitsFor(t *testing.T) {
 	r.members.removed = true
 	expect(t, "removed", rc.waitedEnough(), true)
 
-	r, rc = doubting(t, "nodes=3; join", 4, doubt.SawUnfinished)
+	r, rc = doubting(t, "nodes=3; join", 4, remedy.SawUnfinished)
 	rc.tick()
 	rc.tick()
 	expect(t, "an unfinished write ends with the first record", rc.state.lsn, 1)
 	expect(t, "requests", sent(r, wire.KindHealRequest), 0)
-	_, rc = requesting(t, "nodes=3; join", 4, doubt.SawUnfinished)
+	_, rc = requesting(t, "nodes=3; join", 4, remedy.SawUnfinished)
 	expect(t, "needs no reply although it has asked", rc.needsNoReply(), false)
 }
 
@@ -348,7 +348,7 @@ func TestRecoveryFetchesOnlyFromMembers(t *testing.T) {
 
 // TestRecoveryKeepsAsking checks the messages without which a recovery would hang, and that it ends them.
 func TestRecoveryKeepsAsking(t *testing.T) {
-	r, rc := requesting(t, "nodes=3", 3, doubt.SawDamage)
+	r, rc := requesting(t, "nodes=3", 3, remedy.SawDamage)
 	r.peers[0].prefix = 4
 	rc.learnWithoutLeader()
 	expect(t, "fetches from the first peer", sent(r, wire.KindFetch), 1)
@@ -365,7 +365,7 @@ func TestRecoveryKeepsAsking(t *testing.T) {
 
 // TestReplyInParts checks that the parts of a reply are kept, and that no slot between them is left out.
 func TestReplyInParts(t *testing.T) {
-	r, rc := requesting(t, "nodes=3", 1, doubt.SawDamage)
+	r, rc := requesting(t, "nodes=3", 1, remedy.SawDamage)
 	for i, c := range []struct {
 		part     wire.Message
 		need     wire.Slot
@@ -393,13 +393,13 @@ func TestReplyInParts(t *testing.T) {
 	expect(t, "the deadline waits for a second reply in parts", rc.state.lastReply, r.now)
 
 	for last, need := range map[wire.Slot]wire.Slot{2: 4, 4: 5} {
-		r, _ = requesting(t, "nodes=3", 1, doubt.SawDamage)
+		r, _ = requesting(t, "nodes=3", 1, remedy.SawDamage)
 		r.promises.parts[1].need = 4
 		givePart(r, wire.Message{First: 1, Last: last})
 		expect(t, "next slot after a reply to an earlier request", r.promises.parts[1].need, need)
 	}
 	for chosen, fetches := range []int{1, 0} {
-		r, _ = requesting(t, "nodes=3", 1, doubt.SawDamage)
+		r, _ = requesting(t, "nodes=3", 1, remedy.SawDamage)
 		r.learner.chosen = wire.Slot(chosen)
 		givePart(r, wire.Message{First: 2, Last: 9, Trimmed: 1})
 		expect(t, "fetches of the trimmed slot", sent(r, wire.KindFetch), fetches)
@@ -408,7 +408,7 @@ func TestReplyInParts(t *testing.T) {
 
 // TestRepliesThatCannotBeHeld checks that a recovery neither exceeds its memory nor ends without a vote that it cannot store.
 func TestRepliesThatCannotBeHeld(t *testing.T) {
-	r, _ := requesting(t, "nodes=3", 1, doubt.SawDamage)
+	r, _ := requesting(t, "nodes=3", 1, remedy.SawDamage)
 	givePart(r, wire.Message{First: 1, Last: 1})
 	r.c.PromiseTotalMax = 2 * r.promises.bytes()
 	givePart(r, wire.Message{First: 2, Last: 2})
@@ -416,7 +416,7 @@ func TestRepliesThatCannotBeHeld(t *testing.T) {
 	givePart(r, wire.Message{First: 3, Last: 3})
 	expect(t, "bytes past the limit", r.promises.bytes(), 0)
 
-	r, rc := requesting(t, "nodes=2", 1, doubt.SawDamage)
+	r, rc := requesting(t, "nodes=2", 1, remedy.SawDamage)
 	giveHealReply(r, wire.Message{From: 2, Votes: voteIn(t, 4*wire.SlotsAheadMax)}, false)
 	expect(t, "ends without a vote far ahead", rc.state.lsn != 0, false)
 }
@@ -428,7 +428,7 @@ func voteIn(t *testing.T, s wire.Slot) []byte {
 
 // TestIntactQuorumOverrulesBestEffort checks that the votes of a peer that may have diverged are not adopted needlessly.
 func TestIntactQuorumOverrulesBestEffort(t *testing.T) {
-	r, rc := requesting(t, "nodes=5", 1, doubt.SawUnfinished)
+	r, rc := requesting(t, "nodes=5", 1, remedy.SawUnfinished)
 	giveHealReply(r, wire.Message{From: 2, Votes: voteIn(t, 1)}, true)
 	markReplied(r, 3, 4, 5)
 	rc.tryFinish()
@@ -449,7 +449,7 @@ func TestWhereAReplyEnds(t *testing.T) {
 	rc.adoptVotes(nil)
 	expect(t, "end after a recovery", rc.goal(&request), 3)
 
-	r, rc = doubting(t, "nodes=3", 2, doubt.SawDamage)
+	r, rc = doubting(t, "nodes=3", 2, remedy.SawDamage)
 	request.Incarnations = wire.AppendIncarnation(nil, bestEffortEntry)
 	expect(t, "best-effort reply without an incarnation", healReplyTo(r, &request), "none")
 }
@@ -460,7 +460,7 @@ func TestHighestNodeIDRecoversInFull(t *testing.T) {
 	st.TornTail("test")
 	r := New(Config{Cluster: testCluster, Group: 1, Self: noNode, Nodes: []wire.NodeID{1, 2, noNode}}, st)
 	defer r.Close()
-	expect(t, "verdict", r.recovery.state.verdict, doubt.Damaged)
+	expect(t, "verdict", r.recovery.state.verdict, remedy.Damaged)
 }
 
 // TestTrimmedSlotsAreSkippedForAnAuxiliary checks the first node too, whose index is 0.
@@ -475,12 +475,12 @@ func TestTrimmedSlotsAreSkippedForAnAuxiliary(t *testing.T) {
 
 // TestConditionsAfterTheRequest checks what raises, restarts or prolongs a recovery whose request has been sent.
 func TestConditionsAfterTheRequest(t *testing.T) {
-	_, rc := requesting(t, "nodes=3", 1, doubt.SawUnfinished)
+	_, rc := requesting(t, "nodes=3", 1, remedy.SawUnfinished)
 	rc.onOwnIncarnation(rc.state.attempt^1, &wire.Message{Kind: wire.KindHealReply})
-	expect(t, "another log has used our counter", rc.state.verdict, doubt.Damaged)
+	expect(t, "another log has used our counter", rc.state.verdict, remedy.Damaged)
 	expect(t, "the counter of the new poll", rc.state.poll.counter, 0)
 
-	r, rc := requesting(t, "nodes=3; join", 4, doubt.SawMove)
+	r, rc := requesting(t, "nodes=3; join", 4, remedy.SawMove)
 	r.now += tornTailWait * r.election.ticks()
 	expect(t, "a moved joiner goes on without a leader", rc.waitedEnough(), false)
 	r.members.voters = 0

@@ -1,8 +1,8 @@
 package paxos
 
 import (
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // A recovery request cannot be taken back. A peer that stores its incarnation forgets which votes it has seen from this

@@ -18,7 +18,7 @@ import (
 //  4. A candidate gives up when another configuration takes effect (Replica.membersInForce). It could otherwise count a
 //     forgotten promise without ever hearing from a node that knows of the recovery.
 //
-// engine/sim/explore/recovery.pml has a model.
+// internal/explore/recovery.pml has a model.
 
 // quorum returns the number of peers that must reply to a recovery request. They must include a node of every quorum
 // that this replica belongs to, and any two recovery quorums must share a node.

@@ -3,7 +3,7 @@ package paxos
 import (
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/base/doubt"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -48,7 +48,7 @@ func TestGoalBelongsToOneAttempt(t *testing.T) {
 // other progress does not keep it waiting.
 func TestCatchUpPutsOffTheDeadline(t *testing.T) {
 	for prefix, givesUp := range map[wire.Slot]bool{1: true, 2: false} {
-		r, rc := requesting(t, "nodes=3", 1, doubt.SawReboot)
+		r, rc := requesting(t, "nodes=3", 1, remedy.SawReboot)
 		markReplied(r, 2)
 		r.peers[r.index(3)].prefix = prefix
 		r.now += tornTailWait * r.election.ticks()

@@ -4,9 +4,9 @@ import (
 	"math"
 	"slices"
 
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/hidden"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // Replica is one member of one group. It combines the roles and passes each input to the role or mode that handles it.

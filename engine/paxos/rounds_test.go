@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -15,12 +15,12 @@ import (
 // a recovery or a snapshot. Undelivered messages stay on the network and arrive later or never. Replay a failure with
 // -paxos.seed.
 func TestRandomRounds(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	first, n := uint64(1), 5**seedsFlag
 	if *seedFlag != 0 {
 		first, n = *seedFlag, 1
 	}
-	if !testlong.Enabled() {
+	if !testutil.LongEnabled() {
 		n = min(n, 200)
 	}
 	total := map[string]int{}

@@ -3,8 +3,8 @@ package paxos
 import (
 	"fmt"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // perSlot holds the code shared by ModeBasic and ModeFast, in which any node may propose. No leader knows all chosen

@@ -3,9 +3,8 @@ package paxos
 import (
 	"fmt"
 
-	"github.com/paxbench/paxbench/internal/base/dial"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // startupCheck is the phase after a restart in which a replica asks its peers for the promises and votes they received
@@ -119,11 +118,11 @@ func (rc *recovery) expectsWitness() bool {
 }
 
 // ticksFor returns how long a peer in the given state may take to answer.
-func (c *startupCheck) ticksFor(s dial.State) uint64 {
+func (c *startupCheck) ticksFor(s wire.DialState) uint64 {
 	switch s {
-	case dial.Refused:
+	case wire.DialRefused:
 		return 0
-	case dial.Connected:
+	case wire.DialConnected:
 		return connectedWaits * c.connectTicks
 	}
 	return c.connectTicks

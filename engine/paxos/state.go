@@ -3,7 +3,7 @@ package paxos
 import (
 	"fmt"
 
-	"github.com/paxbench/paxbench/internal/base/doubt"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -33,26 +33,26 @@ type State struct {
 
 // Suspect marks the state as possibly missing durable records, for the given reason. The replica then does not vote
 // until it has recovered its promises and votes from its peers. If the state gets several marks, the gravest one counts.
-func (s *State) Suspect(why string) { s.doubts.add(doubt.SawDamage.If(why != ""), why) }
+func (s *State) Suspect(why string) { s.doubts.add(remedy.SawDamage.If(why != ""), why) }
 
 // TornTail is like Suspect, for a log that has lost only what looks like an unfinished write. The replica can then also
 // recover without a recovery quorum, once every voter has replied.
-func (s *State) TornTail(why string) { s.doubts.add(doubt.SawUnfinished, why) }
+func (s *State) TornTail(why string) { s.doubts.add(remedy.SawUnfinished, why) }
 
 // Moved is like TornTail, for a copy of a stopped replica's log. The replica may have run since.
-func (s *State) Moved(why string) { s.doubts.add(doubt.SawMove, why) }
+func (s *State) Moved(why string) { s.doubts.add(remedy.SawMove, why) }
 
 // Copied is like Moved, for a copy of a log that was in use.
-func (s *State) Copied(why string) { s.doubts.add(doubt.SawCopy, why) }
+func (s *State) Copied(why string) { s.doubts.add(remedy.SawCopy, why) }
 
 // Rebooted is like TornTail, for a log that was not synced when its machine restarted. After a few election timeouts, the
 // replies of a quorum are enough. A joining replica waits only a bounded time for a leader, because the election may need
 // its vote.
-func (s *State) Rebooted(why string) { s.doubts.add(doubt.SawReboot, why) }
+func (s *State) Rebooted(why string) { s.doubts.add(remedy.SawReboot, why) }
 
 // Vouch records an operator's assertion that the disk has lost nothing. It overrides Suspect.
 func (s *State) Vouch() {
-	s.doubts.add(doubt.SawDamage|doubt.VouchLog|doubt.VouchCopy,
+	s.doubts.add(remedy.SawDamage|remedy.VouchLog|remedy.VouchCopy,
 		"an operator has vouched for this node's disk, and the record of that is not durable yet")
 }
 

@@ -3,9 +3,9 @@ package paxos
 import (
 	"fmt"
 
-	"github.com/paxbench/paxbench/internal/base/doubt"
+	"github.com/paxbench/paxbench/internal/plant"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // This file ends the recovery of a replica whose log has lost only what looks like an unfinished write. A replica on a
@@ -45,7 +45,7 @@ func bestEffortStamp(of wire.NodeID, attempt uint64) []byte {
 // torn tail records each request before it sends it, so an unfinished write cannot have made it forget one.
 func (rc *recovery) neverRequested(number uint64) bool {
 	switch {
-	case rc.state.verdict >= doubt.Damaged, plant.Is(plant.TornTailHidesRollback):
+	case rc.state.verdict >= remedy.Damaged, plant.Is(plant.TornTailHidesRollback):
 		return false
 	case rc.state.attempt == 0:
 		return number>>32 > rc.incarnations.own()>>32
@@ -77,7 +77,7 @@ func (rc *recovery) skipsTrimmed(m *wire.Message) bool {
 // started without its volume, which may hold the write that this replica has discarded, so the reply does not count. A
 // voter that has merely torn its first promise accepts every reply itself, and so recovers first.
 func (rc *recovery) lacksLog(m *wire.Message, from int) bool {
-	if rc.state.verdict != doubt.Unfinished || rc.aux.nodes.has(from) { // an auxiliary may never have promised
+	if rc.state.verdict != remedy.UnfinishedWrite || rc.aux.nodes.has(from) { // an auxiliary may never have promised
 		return false
 	}
 	return m.Ballot == 0 && rc.acceptor.highestPromise() != 0
@@ -85,7 +85,7 @@ func (rc *recovery) lacksLog(m *wire.Message, from int) bool {
 
 // checkAbsent emits EventCannotHeal once if a replica that has discarded a write has waited for tornTailWait.
 func (rc *recovery) checkAbsent() {
-	if rc.state.verdict != doubt.Unfinished || rc.state.stuck || !rc.timedOut(rc.state.lastReply) {
+	if rc.state.verdict != remedy.UnfinishedWrite || rc.state.stuck || !rc.timedOut(rc.state.lastReply) {
 		return
 	}
 	absent := rc.awaited()

@@ -10,8 +10,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/paxbench/paxbench/internal/base/dial"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -242,7 +241,7 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		nd.r.Rested(uint64(arg("ticks", 0)), nodesArg(t, d, "up"))
 	case "dialed":
 		state := name(d, "is", []string{"unknown", "connected", "failed", "refused"})
-		hidden.In(nd.r).SetDialState(wire.NodeID(arg("peer", 0)), dial.State(state))
+		hidden.In(nd.r).SetDialState(wire.NodeID(arg("peer", 0)), wire.DialState(state))
 	case "held":
 		hidden.In(nd.r).HoldStartupCheck()
 	case "gone":

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -76,7 +76,7 @@ func TestLeadersAreBalanced(t *testing.T) {
 // TestTransfersBackOff checks that leadership is transferred less and less often to a preferred leader that keeps
 // losing it. The back-off matters because each transfer costs the group an election.
 func TestTransfersBackOff(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	c := newTestCluster(t, 3, Config{Spread: true, Seed: 7})
 	defer c.close()
 	moved := 0

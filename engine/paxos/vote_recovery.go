@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // recovery restores the promises and votes that this replica may have lost, and helps peers to restore theirs.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -8,8 +8,8 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/headroom"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv"
-	levelOf "github.com/paxbench/paxbench/internal/base/feature"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	levelOf "github.com/paxbench/paxbench/internal/feature"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/cleanup"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -160,7 +160,7 @@ func mostlySized(seq wire.Seq, keys int, step []byte) []byte {
 	if seq%3 == 0 {
 		return step
 	}
-	return cleanup.Header{Keys: keys}.Wrap(step)
+	return upkeep.Header{Keys: keys}.Wrap(step)
 }
 
 func (c *client) command(seq wire.Seq) []byte {
@@ -180,7 +180,7 @@ func (c *client) command(seq wire.Seq) []byte {
 		}
 		return mostlySized(seq, 1, kv.AppendCompact(nil))
 	case 11:
-		return mostlySized(seq, cleanup.KeysMax, kv.AppendDeletePrefix(nil, key, nil))
+		return mostlySized(seq, upkeep.KeysMax, kv.AppendDeletePrefix(nil, key, nil))
 	case 12, 13:
 		if seq%8 == 0 { // a replica's proposal to expire a key may arrive after the key was written again
 			return wire.AppendCommand([]byte{byte(opTick)}, key)

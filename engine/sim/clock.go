@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/quorumclock"
+	"github.com/paxbench/paxbench/engine/internal/duty"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -54,7 +54,7 @@ func (w *world) aheadOfMajority(now int64) bool {
 	}
 	w.counts["times compared with a majority's clocks"]++
 	// A reading of a peer's clock advances at the reader's rate.
-	slack := int64(quorumclock.Tolerance) + int64(w.now-epoch)*2*clockRate/1e6
+	slack := int64(duty.ClockTolerance) + int64(w.now-epoch)*2*clockRate/1e6
 	reached := 0
 	for _, p := range w.procs[:w.k.Nodes] {
 		if p.wallClock()+slack >= now {

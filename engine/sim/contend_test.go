@@ -5,14 +5,14 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestContendedProposers checks that competing proposers in basic mode do not livelock when a Paxos round lasts many
 // ticks. Livelock is most likely when all nodes must vote. If the backoff ignored the length of a round, proposers
 // would preempt each other (a "duel") about 42 times per slot here.
 func TestContendedProposers(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	slots, duels := 0, 0
 	for _, seed := range []uint64{1, 2, 6, 7, 8} {
 		r := Run(Options{Seed: seed, Nodes: 5, Knobs: func(k *Knobs) {

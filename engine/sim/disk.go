@@ -207,7 +207,7 @@ type diskFS struct {
 	calm bool // disables injected EMFILE errors, for when the simulator itself reads the disk
 }
 
-// BootID implements recovery.Machine.
+// BootID implements datadir.Machine.
 func (f *diskFS) BootID() string { return fmt.Sprint(f.d.boots) }
 
 func (f *diskFS) check() error {

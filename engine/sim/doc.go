@@ -235,7 +235,7 @@
 //
 // # Testing the simulator
 //
-// The build tag "planted" compiles known bugs into the engine; package wire/plant lists them and the tests that should
+// The build tag "planted" compiles known bugs into the engine; package internal/plant lists them and the tests that should
 // find them. "make planted" runs TestPlanted, which enables one bug at a time and requires the simulator to find it. It
 // prints a table with each bug, the violated property, the seed, the event, the number of schedules needed, and whether
 // the bug was caught as soon as it took effect.
@@ -254,7 +254,7 @@
 //   - Every node runs this build's code, also one that stands for the last release. "make upgrade-test" runs the real one.
 //   - Connecting takes three to seven round trips, but the identities are exchanged at one instant. A later request for a
 //     peer's identity takes no time.
-//   - A joining node chooses its cluster with the real rule, but does not run package join, which needs TCP.
+//   - A joining node chooses its cluster with the real rule, but does not run package membership, which needs TCP.
 //   - A clean stop that is part of a fault of the directory does not wait for a successor.
 //   - A vote that a peer has seen obliges a node to notice its rollback only in Multi-Paxos while no member changes,
 //     and before its first recovery. A later start or incarnation counts in every mode.

@@ -4,12 +4,12 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestFences has so many callers of Do that later blocks overtake abandoned ones, which a fence must then stop.
 func TestFences(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	b := Batch{First: 1, Seeds: 16, Nodes: 3, knobs: func(k *Knobs) {
 		k.Mode, k.Learn, k.Quorums = paxos.ModeMulti, paxos.LearnOne, paxos.Quorums{}
 		k.Callers = 32

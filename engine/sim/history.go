@@ -12,7 +12,7 @@ import (
 )
 
 // This file records the clients' requests and replies as a history and checks it for linearizability. That is a second,
-// independent check of S10, which uses neither the reference model nor the disks. The checker is package judge, which
+// independent check of S10, which uses neither the reference model nor the disks. The checker is package linearizability, which
 // also checks the histories of real clusters, so every schedule tests that package too.
 
 // recorder records the history of one group.

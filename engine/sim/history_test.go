@@ -5,13 +5,13 @@ import (
 
 	"github.com/paxbench/paxbench/engine/history"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestHistoryIsJudged checks that the clients' histories really reach the linearizability checker. It falsifies one
 // result in otherwise correct schedules, and expects an S10 violation for every seed.
 func TestHistoryIsJudged(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	found, judged := 0, 0
 	for seed := uint64(1); seed <= 10; seed++ {
 		w := newWorld(Options{Seed: seed, Nodes: 3})

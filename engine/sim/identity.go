@@ -14,9 +14,8 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/base/dial"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // This file simulates the identity handshake, and the operator mistakes that the handshake must detect. As in package
@@ -42,21 +41,21 @@ func (n *network) handshakeTime(from, to wire.NodeID) time.Duration {
 
 // DialState tells the node what a real transport would observe. Without the handshake, the transport stands for a custom
 // one, which never reports a connection.
-func (t *port) DialState(id wire.NodeID) dial.State {
+func (t *port) DialState(id wire.NodeID) wire.DialState {
 	p, q := t.p, t.p.w.proc(id)
 	if q == nil || !p.reachesBothWays(q) || !t.reaches(id) {
 		switch {
 		case !p.w.k.silentOutages:
-			return dial.Refused
+			return wire.DialRefused
 		case (p.id+id)%2 == 0: // on half of the links, a router reports that the host is unreachable
-			return dial.Failed
+			return wire.DialFailed
 		}
-		return dial.Unknown
+		return wire.DialUnknown
 	}
 	if m := &p.w.net.handshakes[p.id-1][id-1]; m.ok && m.from == p.runID && m.to == q.runID {
-		return dial.Connected
+		return wire.DialConnected
 	}
-	return dial.Unknown
+	return wire.DialUnknown
 }
 
 // connected reports whether frames may pass from one process to another. It performs a handshake if one is due.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/adminapi/census"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -46,12 +46,12 @@ func (p *proc) findsOwnCluster() bool {
 	const own, other = "own", "other"
 	w := p.w
 	voters := map[wire.NodeID]string{}
-	seeds := census.Seeds{}
+	seeds := adminapi.Seeds{}
 	for _, m := range w.oracles[0].newest().Members {
 		q := w.proc(m.Node)
 		voters[q.id] = q.addr
 		if q != p && p.reachesBothWays(q) {
-			seeds[q.addr] = census.Answer{UUID: own, Members: voters}
+			seeds[q.addr] = adminapi.CensusAnswer{UUID: own, Members: voters}
 		}
 	}
 	// If only the other cluster answered, the fault would not be survived.
@@ -60,7 +60,7 @@ func (p *proc) findsOwnCluster() bool {
 	}
 	w.counts["stale addresses of joiners"]++
 	stale := pick(w.rng, "a:1", "z:1")
-	seeds[stale] = census.Answer{UUID: other, Members: map[wire.NodeID]string{w.anyProc().id: stale}}
+	seeds[stale] = adminapi.CensusAnswer{UUID: other, Members: map[wire.NodeID]string{w.anyProc().id: stale}}
 	uuid, err := seeds.Choose(wire.Member{Node: p.id, Addr: p.addr})
 	if uuid == other {
 		w.fail("UUID", p.id, 0, "joins another cluster, although its own answers")

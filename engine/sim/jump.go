@@ -2,7 +2,7 @@ package sim
 
 import (
 	"github.com/paxbench/paxbench/engine/internal/numbering"
-	levelOf "github.com/paxbench/paxbench/internal/base/feature"
+	levelOf "github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 

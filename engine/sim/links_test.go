@@ -3,7 +3,7 @@ package sim
 import (
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestFullLinks fills links of every bandwidth and length with values of every size. A cluster that resends what is
@@ -12,7 +12,7 @@ func TestFullLinks(t *testing.T) {
 	seeds := *seedsFlag
 	if raceEnabled || testing.Short() {
 		seeds = 5
-	} else if !testlong.Enabled() {
+	} else if !testutil.LongEnabled() {
 		seeds = min(seeds, 12)
 	}
 	for i := range seeds {

@@ -9,10 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/cleanup"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv"
-	levelOf "github.com/paxbench/paxbench/internal/base/feature"
+	levelOf "github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -49,7 +48,7 @@ type version struct {
 }
 
 // usesLevel1 reports whether the schedule's clients also send the commands of level 1. Only the reference model checks
-// such a schedule, because package judge does not know them.
+// such a schedule, because package linearizability does not know them.
 func (w *world) usesLevel1() bool { return w.o.Seed%10 == 9 }
 
 // opTick is the operation that moves the store's clock, or expires the key that it names.
@@ -79,7 +78,7 @@ func (m *modelKeys) command(w *world, s wire.Slot, cmd []byte) []byte {
 		v.present, v.value = true, value
 		v = m.write(key, s, v)
 	}
-	_, _, sized := cleanup.CutHeader(cmd[1:])
+	_, _, sized := upkeep.CutHeader(cmd[1:])
 	expires := c.Op == opTick && key != ""
 	switch {
 	case (sized || expires) && m.level < levelOf.SizedSteps,
@@ -132,7 +131,7 @@ func (m *modelKeys) command(w *world, s wire.Slot, cmd []byte) []byte {
 // step executes a prefix deletion, a compaction or a tick of the store's clock.
 func (m *modelKeys) step(w *world, s wire.Slot, cmd []byte, c kv.Command) []byte {
 	n, floor, tail := uint64(0), latest(m.floors, s), []byte{0}
-	header, rest, sized := cleanup.CutHeader(cmd[1:])
+	header, rest, sized := upkeep.CutHeader(cmd[1:])
 	if sized {
 		cmd = slices.Concat(cmd[:1], rest)
 	}
@@ -180,7 +179,7 @@ func (m *modelKeys) step(w *world, s wire.Slot, cmd []byte, c kv.Command) []byte
 			n++
 		}
 	}
-	trailer := cleanup.Trailer{Keys: int(n), Created: uint32(m.created)}
+	trailer := upkeep.Trailer{Keys: int(n), Created: uint32(m.created)}
 	if c.Op == kv.OpCompact || c.Op == kv.OpDeletePrefix {
 		m.floors = append(m.floors, floor)
 	} else if c.Op > kv.OpQuota {

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/pipe"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -20,7 +19,7 @@ type network struct {
 	old        []packet                      // past frames that are kept for replay; each holds a reference
 	idle       []*packet                     // free list of delivered packets
 	handshakes [][]handshake                 // indexed by [from-1][to-1]
-	pipes      [][]pipe.Pipe                 // indexed by [from-1][to-1]
+	pipes      [][]transport.Pipe            // indexed by [from-1][to-1]
 	lastPiece  [][]int64                     // the arrival time of the last piece, indexed likewise
 	traffic    *traffic                      // nil unless the schedule fills the links
 	held       int                           // number of frames that are being held back
@@ -40,7 +39,7 @@ func (n *network) init(w *world) {
 	size := slices.Max(w.k.IDs)
 	n.slow = make([]time.Duration, size)
 	for range size {
-		n.cut, n.pipes = append(n.cut, make([]bool, size)), append(n.pipes, make([]pipe.Pipe, size))
+		n.cut, n.pipes = append(n.cut, make([]bool, size)), append(n.pipes, make([]transport.Pipe, size))
 		n.lastPiece = append(n.lastPiece, make([]int64, size))
 		n.handshakes = append(n.handshakes, make([]handshake, size))
 	}

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/wire/plant"
+	"github.com/paxbench/paxbench/internal/plant"
 )
 
-// TestPlanted checks that the simulator still detects bugs. It enables each bug of package wire/plant in turn and
+// TestPlanted checks that the simulator still detects bugs. It enables each bug of package internal/plant in turn and
 // requires some schedule to report a violation. The same schedule must pass without the bug.
 func TestPlanted(t *testing.T) {
 	const most = 20_000 // Two of the bugs show up only once in several thousand schedules.

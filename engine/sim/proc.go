@@ -7,15 +7,15 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/lease"
 	loop "github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/engine/paxos/lease"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/base/doubt"
-	levelOf "github.com/paxbench/paxbench/internal/base/feature"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	levelOf "github.com/paxbench/paxbench/internal/feature"
+	"github.com/paxbench/paxbench/internal/hidden"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -220,8 +220,8 @@ func (p *proc) start(bootstrap bool) {
 	}
 	p.checkTail(d.Verdict())
 	st := p.reps[0].d.Status()
-	verdict := doubt.Parse(hidden.In(p.reps[0].d).Verdict())
-	p.lossState.waitsForAll = verdict == doubt.Unfinished || verdict == doubt.Moved
+	verdict := remedy.ParseVerdict(hidden.In(p.reps[0].d).Verdict())
+	p.lossState.waitsForAll = verdict == remedy.UnfinishedWrite || verdict == remedy.Moved
 	damaged := st.Suspect != "" && !st.TornTail
 	if damaged && p.lossState.garbled && !p.lossState.mayLackData() { // a start that crashed may have cut the tail off
 		p.lossState.tornByPower = true

@@ -5,15 +5,15 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestQuiescentGroupsWake checks that idle groups quiesce and still make progress. It catches a quiescent group that
 // misses the death of its leader, or that never catches up a replica that was down.
 func TestQuiescentGroupsWake(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	seeds := uint64(400)
-	if !testlong.Enabled() {
+	if !testutil.LongEnabled() {
 		seeds = 20
 	}
 	skipped := uint64(0)

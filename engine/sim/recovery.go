@@ -45,7 +45,7 @@ type lossState struct {
 
 	tornByPower bool // a power loss has left the last write looking damaged, and the node has not recovered since
 	tornTail    bool // the node is recovering only from an unfinished write
-	waitsForAll bool // the process has started with the verdict doubt.Unfinished or doubt.Moved
+	waitsForAll bool // the process has started with the verdict remedy.UnfinishedWrite or remedy.Moved
 	// Since the node last started, it has lost power, and that may have left garbage in a sector, which counts as damage.
 	lostPower, garbled bool
 }

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/numbering"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -125,7 +125,7 @@ func (w *world) planRecovery(d *disk, survivors []*proc, backup, jumps bool, mem
 		}
 		return &diskFS{Mem: on.mem, d: on, calm: true}
 	}
-	sys := recovery.System{
+	sys := datadir.System{
 		Files:  func(dir string) (wal.FS, snapshot.FS) { return files(dir), snapFS{files(dir)} },
 		Random: w.rng.Uint64, Tuning: wal.Config{SegmentBytes: w.k.SegmentBytes, Foreground: true, Salt: w.rng.Uint64},
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/internal/adminapi/triage"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/hidden"
+	"github.com/paxbench/paxbench/internal/offline"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -34,7 +34,7 @@ func (p *proc) refused(err error) {
 	c := p.config(false)
 	flags := remedy.Flags{Peers: len(c.Members), Unattended: c.Unattended && !c.Rejoin, Join: c.Join,
 		AcceptTornTail: c.AcceptTornTail, FixedMembers: p.w.k.fixesMembers()}
-	r := triage.Remedy(err, flags, func() engine.Situation { return engine.Examine(c) })
+	r := offline.Remedy(err, flags, func() engine.Situation { return engine.Examine(c) })
 	if log := p.w.o.Log; log != nil {
 		log(fmt.Sprintf("node %d refuses to start in the situation %+v: %v", p.id, r.Case.Situation, err))
 	}
@@ -61,7 +61,7 @@ func (p *proc) checkRefusal(err error) {
 	case p.disk.denied != "":
 	case s.repairable && errors.As(err, new(*wal.CorruptError)):
 	case p.acceptTorn && errors.Is(err, engine.ErrLogLost):
-	case damaged && (isRefusal(err) || p.rejoin && triage.Cause(err) == remedy.CannotRejoin):
+	case damaged && (isRefusal(err) || p.rejoin && offline.Cause(err) == remedy.CannotRejoin):
 		p.markDataLoss()
 	default:
 		p.w.fail("S15", p.id, 0, "does not start: %v", err)

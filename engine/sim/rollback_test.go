@@ -7,17 +7,17 @@ import (
 
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/base/hidden"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/hidden"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // TestOlderDirectories checks that a node that is restored from an old backup of its directory recovers its lost votes
 // before it votes again.
 func TestOlderDirectories(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	seeds := uint64(60)
-	if !testlong.Enabled() {
+	if !testutil.LongEnabled() {
 		seeds = 10
 	}
 	rolledBack := 0

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 var (
@@ -31,7 +31,7 @@ func TestSchedules(t *testing.T) {
 	switch {
 	case raceEnabled, testing.Short():
 		b.Seeds = min(b.Seeds, 12)
-	case !testlong.Enabled():
+	case !testutil.LongEnabled():
 		b.Seeds = min(b.Seeds, 30)
 	}
 	s := b.Run()
@@ -51,7 +51,7 @@ func TestSchedules(t *testing.T) {
 // TestBeyond checks that a cluster halts after unsurvivable data loss and reports why. It catches a cluster that
 // carries on with lost votes or overwrites chosen values with no-ops. Use -sim.seed to rerun a failing schedule.
 func TestBeyond(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	if *seedFlag != 0 {
 		r := Run(Options{Seed: *seedFlag, Beyond: true, Trace: func(l string) { t.Log(l) }})
 		if r.Violation != nil {
@@ -63,7 +63,7 @@ func TestBeyond(t *testing.T) {
 	switch {
 	case raceEnabled:
 		b.Seeds = min(b.Seeds, 6)
-	case !testlong.Enabled():
+	case !testutil.LongEnabled():
 		b.Seeds = min(b.Seeds, 15)
 	}
 	s := b.Run()
@@ -82,12 +82,12 @@ func TestBeyond(t *testing.T) {
 // TestSameSeedSameTrace checks that schedules are deterministic. Otherwise a failure could not be reproduced, and a fix
 // could not be verified.
 func TestSameSeedSameTrace(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	seeds := uint64(8)
 	switch {
 	case raceEnabled:
 		seeds = 1
-	case !testlong.Enabled():
+	case !testutil.LongEnabled():
 		seeds = 3
 	}
 	for seed := uint64(1); seed <= seeds; seed++ {
@@ -203,12 +203,12 @@ func TestViolationIsReported(t *testing.T) {
 // TestChanges runs schedules that change the membership under faults, which only some default schedules do. It
 // checks that only members' votes count, that every node adopts the new configuration, and that every change finishes.
 func TestChanges(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	seeds := uint64(200)
 	switch {
 	case raceEnabled:
 		seeds = 8
-	case !testlong.Enabled():
+	case !testutil.LongEnabled():
 		seeds = 15
 	}
 	total := Counts{}

@@ -43,7 +43,7 @@ func (p *proc) reachesBothWays(q *proc) bool {
 	return q.d != nil && !cut[p.id-1][q.id-1] && !cut[q.id-1][p.id-1]
 }
 
-// Hello implements recovery.Greeter. It sends a client's first frame to the node at addr.
+// Hello implements datadir.Greeter. It sends a client's first frame to the node at addr.
 func (t *port) Hello(addr string) (welcome []byte, err error) {
 	w := t.p.w
 	i := slices.IndexFunc(w.procs, func(q *proc) bool { return q.addr == addr })
@@ -63,7 +63,7 @@ func (t *port) Hello(addr string) (welcome []byte, err error) {
 	return welcome, err
 }
 
-// JoinVia implements recovery.Greeter. If the members can change, it lists all voters, as the manual advises.
+// JoinVia implements datadir.Greeter. If the members can change, it lists all voters, as the manual advises.
 func (t *port) JoinVia() (addrs []string) {
 	if w := t.p.w; w.k.Changes {
 		for _, m := range w.oracles[0].newest().Members {

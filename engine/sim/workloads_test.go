@@ -4,13 +4,13 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestWorkloads forces what only some default schedules have: forwarded writes, leader jobs, frames that are held back,
 // and joins into recovered clusters. It checks that those really occur, and that the schedules stay deterministic.
 func TestWorkloads(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	b := Batch{First: 1, Seeds: 30, Nodes: 3, Again: 5, knobs: func(k *Knobs) {
 		withDisaster(k)
 		k.Forward, k.Callers, k.Jobs = k.Keys%2 == 0, 2, true
@@ -36,7 +36,7 @@ func TestWorkloads(t *testing.T) {
 // TestJumps recovers a cluster in every schedule, whatever its mode and its faults, and often with a jump of the slots.
 func TestJumps(t *testing.T) {
 	b := Batch{First: 1, Seeds: 6, knobs: func(k *Knobs) { k.Disasters = 2 }}
-	if testlong.Enabled() && !raceEnabled {
+	if testutil.LongEnabled() && !raceEnabled {
 		b.Seeds = *seedsFlag
 	}
 	s := b.Run()

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -91,7 +91,7 @@ func pump(t *testing.T, s *Sender, r *Receiver, rng *rand.Rand, piece int) *File
 // TestCopySurvivesABadNetwork checks that lost, duplicated and reordered messages neither stall a transfer nor corrupt
 // the file.
 func TestCopySurvivesABadNetwork(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	body := randomBody(5, 200_000)
 	f, original := source(t, testMeta, body)
 	for seed := range uint64(50) {

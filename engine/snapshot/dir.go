@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/paxbench/paxbench/engine/internal/transient"
+	"github.com/paxbench/paxbench/internal/fileutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -27,7 +27,7 @@ func Latest(fs FS, dir string, c wire.ClusterID, g wire.GroupID) (*File, error) 
 	var refused []error
 	for _, s := range slots {
 		f, err := Verify(fs, filepath.Join(dir, Name(g, s)))
-		if transient.Of(err) != transient.None {
+		if fileutil.ShortageOf(err) != fileutil.NoShortage {
 			return nil, err
 		}
 		if err == nil && f.Meta.Cluster != c {

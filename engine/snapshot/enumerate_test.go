@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -237,7 +237,7 @@ func enumerateCrashes(t testing.TB, all *table) {
 // failure that is reported as success, and leftovers of a failed operation that are later trusted. For example, after a
 // failed sync the kernel serves bytes that will never reach the disk (docs/reference/faults.md F14, F15).
 func TestEnumerateFailures(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	all := &table{}
 	enumerateFailures(t, all)
 	all.report(t, intact)
@@ -297,7 +297,7 @@ func enumerateFailures(t testing.TB, all *table) {
 // in several ways, truncates the file at every length, and substitutes other snapshots. Latest must name the damaged
 // file, and fall back to an older snapshot if there is one (docs/reference/faults.md F16-F19, F27).
 func TestEnumerateRot(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	all := &table{}
 	for _, two := range []bool{true, false} {
 		m := newMemFS()

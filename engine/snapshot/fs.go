@@ -5,8 +5,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/paxbench/paxbench/engine/internal/unlink"
-	"github.com/paxbench/paxbench/internal/base/owner"
+	"github.com/paxbench/paxbench/internal/fileutil"
 )
 
 // FS is the file system interface that this package uses. Wherever an FS is accepted, nil means the operating system's
@@ -51,7 +50,7 @@ func OS() FS { return osFS{} }
 func orOS(fs FS) FS { return cmp.Or(fs, OS()) }
 
 func openOS(name string, flag int) (FileHandle, error) {
-	f, err := owner.OpenFile(name, flag, 0o600) // owner only, because snapshots contain client data
+	f, err := fileutil.OpenAsOwner(name, flag, 0o600) // owner only, because snapshots contain client data
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +71,7 @@ func (osFS) OpenPart(name string) (FileHandle, error) { return openOS(name, os.O
 
 func (osFS) Rename(from, to string) error { return os.Rename(from, to) }
 
-func (osFS) Remove(name string) error { return unlink.InSteps(name) }
+func (osFS) Remove(name string) error { return fileutil.RemoveInSteps(name) }
 
 func (osFS) List(dir string) ([]string, error) {
 	f, err := os.Open(dir)

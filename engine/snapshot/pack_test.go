@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // rows returns n bytes that compression shrinks by about a third.
@@ -58,7 +58,7 @@ func packed(t *testing.T, body []byte, piece int) *File {
 // uncompressed frames. It also checks that the file does not depend on how the body is split into writes, so that
 // replicas with the same state write identical files.
 func TestBodiesAroundFrameEnds(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	all := rows(2*sampleBytes + storeBytes + 1)
 	for _, end := range []int{sampleBytes, sampleBytes + blockBytes, sampleBytes + storeBytes,
 		2*sampleBytes + storeBytes} {
@@ -73,7 +73,7 @@ func TestBodiesAroundFrameEnds(t *testing.T) {
 // TestOnlyWhatShrinksIsCompressed checks that no CPU time is spent on compressing data that barely shrinks, and that
 // compression resumes after such data.
 func TestOnlyWhatShrinksIsCompressed(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	const stored = sampleBytes + storeBytes
 	zeros := make([]byte, stored)
 	for name, c := range map[string]struct {

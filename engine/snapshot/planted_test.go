@@ -5,7 +5,7 @@ package snapshot
 import (
 	"testing"
 
-	"github.com/paxbench/paxbench/wire/plant"
+	"github.com/paxbench/paxbench/internal/plant"
 )
 
 // TestPlanted checks that the fault enumeration tests can detect bugs. It enables each deliberate snapshot bug in turn

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/paxbench/paxbench/engine/internal/transient"
+	"github.com/paxbench/paxbench/internal/fileutil"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // ReceiverConfig configures a Receiver.
@@ -126,7 +126,7 @@ func (r *Receiver) syncName() (Ack, error) {
 	f := r.named
 	ack := Ack{Slot: f.Meta.Slot, Total: uint64(f.Size), Offset: uint64(f.Size)}
 	err := syncName(r.fs, r.c.Dir)
-	if transient.Of(err) == transient.Files {
+	if fileutil.ShortageOf(err) == fileutil.FilesExhausted {
 		ack.Ignored = true
 		return ack, err
 	}

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -121,7 +121,7 @@ func TestEveryTruncationIsRefused(t *testing.T) {
 // TestEveryBitFlipIsRefused flips each bit of a file in turn, to catch bytes that no checksum covers. Verify must
 // return an *Error that names the file. Reading a File that was verified before the flip must fail too.
 func TestEveryBitFlipIsRefused(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	dir := t.TempDir()
 	path := mustWrite(t, nil, dir, testMeta, []byte("a small body, a small body"))
 	good, err := Verify(nil, path)

@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/paxbench/paxbench/wire/plant"
+	"github.com/paxbench/paxbench/internal/plant"
 )
 
 // syncBytes is the number of bytes written between syncs. With a single sync at the end, the file system would flush a

@@ -15,8 +15,8 @@ import (
 
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/transport/certs"
-	"github.com/paxbench/paxbench/internal/base/budget"
-	"github.com/paxbench/paxbench/internal/base/dns"
+	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/internal/netutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -407,7 +407,7 @@ func dialClient(ctx context.Context, addr string, c *Config, own Dialer) (raw ne
 	}
 	dialer := net.Dialer{Timeout: c.DialTimeout, Control: controlSocket(clientUserTimeout(c.WriteTimeout)),
 		KeepAliveConfig: keepAlive}
-	ends, err := dns.Resolve(ctx, c.lookup, addr)
+	ends, err := netutil.Resolve(ctx, c.lookup, addr)
 	for _, end := range ends {
 		if raw, err = connect(ctx, &dialer, end); err == nil {
 			break
@@ -420,10 +420,10 @@ func dialClient(ctx context.Context, addr string, c *Config, own Dialer) (raw ne
 // the serve callback to get the handler for incoming frames. If the node rejects the connection, the handler's Closed
 // method receives a *DeniedError.
 func DialClient(ctx context.Context, addr string, cfg ClientConfig, serve func(*ClientConn) ClientHandler) (*ClientConn, error) {
-	return cfg.dial(ctx, addr, dns.System, serve)
+	return cfg.dial(ctx, addr, netutil.System, serve)
 }
 
-func (cfg ClientConfig) dial(ctx context.Context, addr string, names dns.Lookup,
+func (cfg ClientConfig) dial(ctx context.Context, addr string, names netutil.Lookup,
 	serve func(*ClientConn) ClientHandler) (*ClientConn, error) {
 	d := Config{QueueItemsMax: cfg.QueueItemsMax, QueueBytesMax: cmp.Or(cfg.QueueBytesMax, 64<<20), DialTimeout: cfg.DialTimeout,
 		FrameTimeout: cfg.FrameTimeout, WriteTimeout: cfg.WriteTimeout, lookup: names}

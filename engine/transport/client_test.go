@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -299,7 +299,7 @@ func TestClientIsToldWhy(t *testing.T) {
 // TestClientSendRacesClose checks that concurrent calls to Send and Close neither leak nor double-release a buffer, and
 // that Closed is called exactly once.
 func TestClientSendRacesClose(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	mark := wire.Outstanding()
 	n, boxes := clientNode(t, Config{})
 	for range 20 {

@@ -9,7 +9,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/dns"
+	"github.com/paxbench/paxbench/internal/netutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -105,8 +105,8 @@ type Config struct {
 	WriteTimeout time.Duration
 
 	nodeBudget
-	lookup     dns.Lookup    // resolves host names; the default is the system resolver
-	checkEvery time.Duration // interval of the liveness check; set only by tests
+	lookup     netutil.Lookup // resolves host names; the default is the system resolver
+	checkEvery time.Duration  // interval of the liveness check; set only by tests
 }
 
 // validate returns an error that lists every invalid field of c.
@@ -168,7 +168,7 @@ func (c Config) withDefaults() Config {
 	c.RetryMax = max(c.RetryMax, c.RetryMin)
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	if c.lookup == nil {
-		c.lookup = dns.System
+		c.lookup = netutil.System
 	}
 	return c
 }

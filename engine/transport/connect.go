@@ -6,7 +6,7 @@ import (
 	"net"
 	"syscall"
 
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 // connect dials one resolved ip:port address. If the socket connects to itself, connect returns ECONNREFUSED.

@@ -12,10 +12,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/base/dial"
-	"github.com/paxbench/paxbench/internal/base/dns"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/hidden"
+	"github.com/paxbench/paxbench/internal/netutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -90,7 +89,7 @@ func (l *link) dialOnce(r *route) (*peerOut, error) {
 		if failed == nil {
 			r.handshakeEnded(nil)
 			r.refusals = 0
-			l.noteDial(dial.Connected)
+			l.noteDial(wire.DialConnected)
 			return c, nil
 		}
 		refused = refused && errors.Is(failed, syscall.ECONNREFUSED)
@@ -105,19 +104,19 @@ func (l *link) dialOnce(r *route) (*peerOut, error) {
 }
 
 // failed counts an unsuccessful attempt, and returns what the attempts so far show.
-func (r *route) failed(refused bool) dial.State {
+func (r *route) failed(refused bool) wire.DialState {
 	if !refused {
 		r.refusals = 0
-		return dial.Failed
+		return wire.DialFailed
 	}
 	r.refusals++
 	if r.refusals < len(r.addrs) {
-		return dial.Failed
+		return wire.DialFailed
 	}
-	return dial.Refused
+	return wire.DialRefused
 }
 
-func (l *link) noteDial(s dial.State) { l.dialed.Store(int32(s)) }
+func (l *link) noteDial(s wire.DialState) { l.dialed.Store(int32(s)) }
 
 // controls has the methods of a TCP that are only for the engine, which reaches them with hidden.In.
 type controls struct{ t *TCP }
@@ -128,11 +127,11 @@ type hiddenControls = hidden.Field[controls]
 func (c controls) HasTLS() bool { return c.t.c.TLS != nil }
 
 // DialState returns the outcome of the latest attempt to connect to a peer.
-func (c controls) DialState(id wire.NodeID) dial.State {
+func (c controls) DialState(id wire.NodeID) wire.DialState {
 	if l := c.t.link(id); l != nil {
-		return dial.State(l.dialed.Load())
+		return wire.DialState(l.dialed.Load())
 	}
-	return dial.Unknown
+	return wire.DialUnknown
 }
 
 // resolve returns the ip:port addresses for addr. If the lookup takes longer than DialTimeout, resolve marks the link
@@ -155,7 +154,7 @@ func (l *link) resolve(r *route, addr string) (ends []string, err error) {
 // resolve resolves one of the route's addresses, using a cache. A result stays valid for the same duration as its
 // lookup took. Fast lookups are thus repeated for each connection, while a slow one does not delay every attempt. If
 // the last argument is true, an expired result is acceptable.
-func (r *route) resolve(ctx context.Context, lookup dns.Lookup, addr string, old bool) ([]string, error) {
+func (r *route) resolve(ctx context.Context, lookup netutil.Lookup, addr string, old bool) ([]string, error) {
 	begin := monotonic()
 	r.mu.Lock()
 	n := r.names[addr]
@@ -163,7 +162,7 @@ func (r *route) resolve(ctx context.Context, lookup dns.Lookup, addr string, old
 	if n.ends != nil && (old || begin < n.until) {
 		return n.ends, nil
 	}
-	ends, err := dns.Resolve(ctx, lookup, addr)
+	ends, err := netutil.Resolve(ctx, lookup, addr)
 	if err == nil {
 		now := monotonic()
 		r.mu.Lock()
@@ -183,7 +182,7 @@ func (l *link) dialEnd(r *route, addr, end string) (*peerOut, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.dialed.CompareAndSwap(int32(dial.Refused), int32(dial.Unknown)) // a process listens again
+	l.dialed.CompareAndSwap(int32(wire.DialRefused), int32(wire.DialUnknown)) // a process listens again
 	// Closing the connection interrupts the handshake. r.ctx ends when the peer's addresses change or the link is closed.
 	unwatch := context.AfterFunc(r.ctx, func() { raw.Close() })
 	defer unwatch()

@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/openfiles"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // This file keeps clients from using up the file descriptors that the node needs for its log, its snapshots, its
@@ -51,7 +51,7 @@ func (t *TCP) clientFileLimit() int {
 // clientFileLimit. The bound lets a few clients connect even if the open-file limit is very low.
 func (t *TCP) filesKept() (kept, least int) {
 	peers := len(*t.links.Load())
-	kept = t.c.FilesKept + openfiles.Reserved() + peerFiles*peers + undecidedFiles
+	kept = t.c.FilesKept + machine.FilesReserved() + peerFiles*peers + undecidedFiles
 	return kept, fileNumber(t.listener) + nodeFiles + 2*peers + clientsLeast
 }
 

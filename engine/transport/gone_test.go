@@ -5,8 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/base/dial"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -69,21 +68,21 @@ func TestDialState(t *testing.T) {
 	port.dying.Store(true)
 	a := open(t, Config{Self: 1, Listener: lns[0], Peers: addrs})
 	b := open(t, Config{Self: 2, Listener: port, Peers: addrs})
-	becomes := func(what string, s dial.State) {
+	becomes := func(what string, s wire.DialState) {
 		eventually(t, what, func() bool { return hidden.In(a).DialState(2) == s })
 	}
-	becomes("unknown", dial.Unknown)
+	becomes("unknown", wire.DialUnknown)
 	a.Serve(discard)
 	b.Serve(discard)
-	becomes("failed", dial.Failed)
+	becomes("failed", wire.DialFailed)
 	port.dying.Store(false)
-	becomes("connected", dial.Connected)
+	becomes("connected", wire.DialConnected)
 	b.Close()
-	becomes("refused", dial.Refused)
+	becomes("refused", wire.DialRefused)
 
 	r := route{addrs: []string{"old", "new"}}
 	for i, refused := range []bool{true, false, true, true} {
-		if got := r.failed(refused); (got == dial.Refused) != (i == 3) {
+		if got := r.failed(refused); (got == wire.DialRefused) != (i == 3) {
 			t.Errorf("attempt %d at two addresses: state %d", i, got)
 		}
 	}

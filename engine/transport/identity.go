@@ -7,8 +7,8 @@ import (
 	"net"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/base/dns"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/netutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -137,7 +137,7 @@ func (t *TCP) AskAt(ctx context.Context, id wire.NodeID, addr string) (Standing,
 	if t.c.Standing == nil {
 		return Standing{}, errors.New("transport: the identity handshake is disabled")
 	}
-	ends, err := dns.Resolve(ctx, t.c.lookup, addr)
+	ends, err := netutil.Resolve(ctx, t.c.lookup, addr)
 	if err != nil {
 		return Standing{}, err
 	}

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/batching"
-	"github.com/paxbench/paxbench/internal/base/dial"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -42,7 +41,7 @@ type link struct {
 	failing int64         // when the current series of failed attempts began, or 0
 	wasUp   bool          // the peer has been connected, and PeerGone has not been called since
 
-	dialed   atomic.Int32          // a dial.State
+	dialed   atomic.Int32          // a wire.DialState
 	lastErr  atomic.Pointer[error] // why the last connection attempt failed, or nil if it succeeded
 	flapping atomic.Bool           // connections keep breaking soon after they come up
 
@@ -171,7 +170,7 @@ func (l *link) down() {
 func (l *link) connect() *peerOut {
 	short := l.since != 0 && monotonic()-l.since < int64(stableAfter)
 	l.flapping.Store(short)
-	l.noteDial(dial.Unknown)
+	l.noteDial(wire.DialUnknown)
 	if !short {
 		l.pause = 0
 	}
@@ -180,7 +179,7 @@ func (l *link) connect() *peerOut {
 		if l.via != r { // the addresses have changed, so reset the retry state
 			l.via, l.pause, l.since, l.failing, l.warned, l.wasUp = r, 0, 0, 0, false, false
 			l.flapping.Store(false)
-			l.noteDial(dial.Unknown)
+			l.noteDial(wire.DialUnknown)
 		}
 		if l.pause > 0 {
 			l.down()

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -57,7 +57,7 @@ func TestPeerThatDoesNotAnswer(t *testing.T) {
 // TestPeerThatHangsUp checks that a link backs off when its peer accepts connections and then immediately closes them
 // or sends garbage.
 func TestPeerThatHangsUp(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	for name, treat := range map[string]func(net.Conn){
 		"at once": func(c net.Conn) { c.Close() },
 		"after the handshake": func(c net.Conn) {

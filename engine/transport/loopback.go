@@ -9,8 +9,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/batching"
-	"github.com/paxbench/paxbench/engine/internal/clock"
-	"github.com/paxbench/paxbench/internal/base/dial"
+	"github.com/paxbench/paxbench/internal/clock"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -181,11 +180,11 @@ func (n *loopNode) CarriesPieces(wire.NodeID) bool {
 }
 
 // DialState tells the engine that a closed node would refuse a connection.
-func (n *loopNode) DialState(to wire.NodeID) dial.State {
+func (n *loopNode) DialState(to wire.NodeID) wire.DialState {
 	if n.net.node(to) == nil {
-		return dial.Refused
+		return wire.DialRefused
 	}
-	return dial.Unknown
+	return wire.DialUnknown
 }
 
 // deliver passes f and its reference to the handler. If the node is not serving, it returns false and the caller keeps

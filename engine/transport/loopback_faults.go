@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/pipe"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -137,7 +136,7 @@ func (l *Loopback) change(fn func()) {
 type faultDecider struct {
 	rule    linkRule
 	rng     *rand.Rand
-	pipe    pipe.Pipe
+	pipe    Pipe
 	lastDue int64 // latest delivery time so far; to keep the order, later frames wait until then
 }
 

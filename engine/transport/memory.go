@@ -3,8 +3,8 @@ package transport
 import (
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/budget"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/internal/hidden"
 )
 
 // nodeBudget lets the engine give the transport its node's memory budget.

@@ -3,8 +3,8 @@ package transport
 import (
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/base/budget"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport/certs"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 // undecided is an accepted connection that has not yet identified itself as a peer or a client.

@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport/certs"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // TestSlowLinkWithTLS checks that a large frame gets through a slow TLS connection, even though it takes longer than
 // the write timeout. A TLS write cannot be resumed after a timeout, so the frame must be written in pieces.
 func TestSlowLinkWithTLS(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	dir := t.TempDir()
 	a, err := certs.OpenAuthority(dir, time.Hour)
 	if err == nil {

@@ -5,7 +5,7 @@ package transport
 import (
 	"testing"
 
-	"github.com/paxbench/paxbench/wire/plant"
+	"github.com/paxbench/paxbench/internal/plant"
 )
 
 // TestPlanted checks that TestLyingLength can detect a bug. It enables a deliberate bug that allocates as much memory

@@ -4,7 +4,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/budget"
+	"github.com/paxbench/paxbench/internal/budget"
 )
 
 // keepAlive detects an idle connection whose other end is gone. It starts probing after 5 s, probes every 2 s, and

@@ -12,8 +12,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // rejection is an error that ends a connection and is the other side's fault.

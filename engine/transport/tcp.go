@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport/certs"
-	"github.com/paxbench/paxbench/internal/base/budget"
-	"github.com/paxbench/paxbench/internal/base/hidden"
-	"github.com/paxbench/paxbench/internal/base/openfiles"
+	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/internal/hidden"
+	"github.com/paxbench/paxbench/internal/machine"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -89,13 +89,13 @@ func Listen(c Config) (*TCP, error) {
 		clients:    make(map[*ClientConn]struct{}),
 		perAddr:    make(map[netip.Addr]int),
 
-		fileLimit: openfiles.Limit,
+		fileLimit: machine.FileLimit,
 	}
 	*hidden.Get(&t.hiddenControls) = controls{t}
 	t.clientsQueued.Part = hidden.Get(&c.nodeBudget).Replies
 	t.uploads.memory.Part = hidden.Get(&c.nodeBudget).Uploads
 	t.uploads.overdraft = make(chan struct{}, overdraftsMax)
-	openfiles.RaiseLimit()
+	machine.RaiseFileLimit()
 	t.ctx, t.stop = context.WithCancel(context.Background())
 	links := make(map[wire.NodeID]*link, len(c.Peers))
 	for id, addr := range c.Peers {

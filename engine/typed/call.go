@@ -6,7 +6,7 @@ import (
 	"reflect"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/codec"
+	"github.com/paxbench/paxbench/engine/typed/internal/codec"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/paxbench/paxbench/engine/internal/codec"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/engine/typed/internal/codec"
 )
 
 // Clone declares a function that separates a copy of the state from the original, and returns a. Commands then wait only

@@ -19,14 +19,14 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/internal/test/testbin"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
 var paxbench string
 
-func TestMain(m *testing.M) { testbin.Main(m, &paxbench) }
+func TestMain(m *testing.M) { testutil.MainWithBinary(m, &paxbench) }
 
 // Both builds fill a new field too early. movedBank does so in place of the old field, and countingBank in addition.
 var (

@@ -11,9 +11,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/level"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -173,7 +172,7 @@ func TestSlowMigration(t *testing.T) {
 // A client's mistake during the upgrade from a release without schemas must be answered, and must not stop the node.
 func TestStrayCallWithoutSchema(t *testing.T) {
 	m, _ := start(New[int]())
-	stored := func() level.Levels { return level.Levels{Level: feature.Schemas - 1} }
+	stored := func() feature.Levels { return feature.Levels{Level: feature.Schemas - 1} }
 	check(t, m.UseBuild(upkeep.Build{Version: 1, Stored: stored}))
 	check(t, m.CheckLog(true))
 	expectError(t, errOf(addCall.Decode(m.do(0, request(1)))), ErrUndefined.Error())

@@ -7,7 +7,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/paxbench/paxbench/engine/internal/codec"
+	"github.com/paxbench/paxbench/engine/typed/internal/codec"
 )
 
 // emptyCall is a request with a zero or an empty argument.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/paxbench/paxbench/engine/internal/codec"
-	"github.com/paxbench/paxbench/engine/internal/fields"
+	"github.com/paxbench/paxbench/engine/typed/internal/codec"
+	"github.com/paxbench/paxbench/wire"
 )
 
 // After these errors, the function has not run.
@@ -62,7 +62,7 @@ func (s sentinels) appendError(dst []byte, err error) []byte {
 
 // decodeError returns nil if p is malformed.
 func (s sentinels) decodeError(p []byte) *Error {
-	d := fields.Decoder{Rest: p}
+	d := wire.FieldDecoder{Rest: p}
 	e := &Error{text: string(d.Bytes())}
 	for len(d.Rest) > 0 {
 		text := d.Bytes()

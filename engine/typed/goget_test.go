@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/test/testrelease"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // checkGoGet runs the README's "go get" line in a new module, and checks that the module then has everything that source
@@ -27,7 +27,7 @@ func checkGoGet(t *testing.T, readme []byte, source string) {
 	}
 
 	// The dependencies come from the module cache, and from the usual proxy only if the cache lacks one.
-	goEnv := func(name string) string { return strings.TrimSpace(testrelease.Run(t, ".", "go", "env", name)) }
+	goEnv := func(name string) string { return strings.TrimSpace(testutil.Run(t, ".", "go", "env", name)) }
 	proxies := []string{"file://" + checkoutProxy(t), "file://" + goEnv("GOMODCACHE") + "/cache/download", goEnv("GOPROXY")}
 	env := append(os.Environ(),
 		"GOPROXY="+strings.Join(proxies, ","),

@@ -8,9 +8,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/codec"
-	"github.com/paxbench/paxbench/engine/internal/fields"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/engine/typed/internal/codec"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -149,7 +148,7 @@ func (m *machine[S]) do(version int, cmd []byte) []byte {
 }
 
 func splitRequest(req []byte) (name, arg []byte) {
-	d := fields.Decoder{Rest: req}
+	d := wire.FieldDecoder{Rest: req}
 	name = d.Bytes()
 	return name, d.Rest
 }

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/codec"
+	"github.com/paxbench/paxbench/engine/typed/internal/codec"
 )
 
 // Schema implements upkeep.Typed.

@@ -3,8 +3,8 @@ package typed
 import (
 	"cmp"
 
-	"github.com/paxbench/paxbench/engine/internal/codec"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/engine/typed/internal/codec"
 )
 
 // A new field is one that the build's state has, but the schema in force lacks. Old builds cannot keep its value, so it is

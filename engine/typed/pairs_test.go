@@ -14,8 +14,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/codec"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/engine/typed/internal/codec"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -466,7 +466,7 @@ func TestGeneratedPairs(t *testing.T) {
 	count := *pairCount
 	if count == 0 {
 		count = 8
-		if testlong.Enabled() {
+		if testutil.LongEnabled() {
 			count = 40
 		}
 	}

@@ -12,10 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
-	"github.com/paxbench/paxbench/internal/test/testrelease"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 type process struct {
@@ -47,7 +46,7 @@ func (p *process) kill() {
 func compile(t *testing.T, dir, source string) string {
 	binary := filepath.Join(t.TempDir(), "main")
 	check(t, os.WriteFile(binary+".go", []byte(source), 0o600))
-	testrelease.Run(t, dir, "go", "build", "-o", binary, binary+".go")
+	testutil.Run(t, dir, "go", "build", "-o", binary, binary+".go")
 	return binary
 }
 
@@ -74,7 +73,7 @@ func main() {%s}
 
 // Each of three processes that run the README's program must get its answers, also one that comes after the others have theirs.
 func TestReadmeProgram(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	page, err := os.ReadFile("../../README.md")
 	check(t, err)
 	source := fmt.Sprintf(readmeFrame, regexp.MustCompile("(?s)```go(.*?)```").FindSubmatch(page)[1])
@@ -111,10 +110,10 @@ func ledgerEntries(p *process, word string) (entries []string) {
 // A cluster of the last release is upgraded under load, with kills, a rollback and wrong builds. It must
 // keep every acknowledged entry exactly once, and report no divergence.
 func TestUpgradeFromRelease(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	source, err := os.ReadFile("testdata/ledger/main.go")
 	check(t, err)
-	released := compile(t, testrelease.Extract(t, testrelease.Last), string(source))
+	released := compile(t, testutil.ExtractRelease(t, testutil.Last), string(source))
 	current := compile(t, ".", string(source))
 	addrs := freeAddrs(t)
 	root := t.TempDir()

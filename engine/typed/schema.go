@@ -9,8 +9,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/paxbench/paxbench/engine/internal/codec"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/engine/typed/internal/codec"
 )
 
 // schema describes the declarations of one version. Queries are left out, because the log does not hold them. Logs and

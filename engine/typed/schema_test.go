@@ -17,9 +17,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/level"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -128,7 +127,7 @@ func TestLogWithoutSchema(t *testing.T) {
 	_, wrongName := declaring[int, string]("withdraw")
 	replay := func(p program, log ...[]byte) error {
 		m := p.create(1).(*machine[int])
-		stored := func() level.Levels { return level.Levels{Level: feature.Schemas - 1} }
+		stored := func() feature.Levels { return feature.Levels{Level: feature.Schemas - 1} }
 		check(t, m.UseBuild(upkeep.Build{Version: p.version, Stored: stored}))
 		for _, cmd := range log {
 			m.do(0, cmd)

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"sync/atomic"
 
-	"github.com/paxbench/paxbench/engine/internal/codec"
+	"github.com/paxbench/paxbench/engine/typed/internal/codec"
 )
 
 // These are the sizes of the largest encoded state that the package suits. docs/embed/typed.md has the measurement.

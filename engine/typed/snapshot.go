@@ -11,9 +11,8 @@ import (
 	"reflect"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/codec"
-	"github.com/paxbench/paxbench/engine/internal/fields"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/engine/typed/internal/codec"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -174,7 +173,7 @@ func (m *machine[S]) load(p []byte) error {
 	if !recorded && !bytes.HasPrefix(p, []byte(formatPlain)) {
 		return errForeignSnapshot
 	}
-	d := fields.Decoder{Rest: p[len(formatPlain):]}
+	d := wire.FieldDecoder{Rest: p[len(formatPlain):]}
 	m.env = Env{}
 	if envCodec.Decode(d.Bytes(), valueOf(&m.env), codec.RefuseUnknown) != nil {
 		return errForeignSnapshot

@@ -25,7 +25,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/codec"
+	"github.com/paxbench/paxbench/engine/typed/internal/codec"
 )
 
 // Env is what a function may depend on besides the state and its argument. A query gets the Env of the last command or

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/paxbench/paxbench/engine/internal/codec"
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/engine/typed/internal/codec"
+	"github.com/paxbench/paxbench/internal/feature"
 )
 
 // Below feature.Schemas the log has no schema. A call that does not fit this build's declarations, a mismatch, is then either

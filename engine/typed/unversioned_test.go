@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -105,7 +105,7 @@ func TestRollbackOfOutvotedCanaries(t *testing.T) {
 // A command that is not deterministic leaves three states. The advice of status must spread the chosen one, so that writes
 // resume, and the next version can come into force.
 func TestStatusRepairsThreeStates(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	const chosen = 2
 	var calls atomic.Int64
 	app := New[account]()

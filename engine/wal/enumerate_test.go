@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 var scriptsFlag = flag.Int("wal.scripts", 1,
@@ -89,7 +89,7 @@ func scripts() [][]string {
 // The test also injects a second crash, either during the recovery or after more writes to the recovered log
 // (docs/reference/faults.md F11-F13).
 func TestEnumerateCrashes(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	all := newTally()
 	for i, script := range scripts() {
 		for _, policy := range []Policy{{}, {Mode: Never}} {
@@ -107,7 +107,7 @@ func enumerateCrashes(t testing.TB, all *tally, script []string, policy Policy, 
 // TestEnumerateGrowth is like TestEnumerateCrashes, but the log starts with small segments and makes later ones larger.
 // This covers the removal of the small segments, which are never reused.
 func TestEnumerateGrowth(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	all := newTally()
 	for i, script := range scripts() {
 		enumerateGrowing(t, all, append(slices.Clone(script), fixedScript...), Policy{}, 3*segmentBytesMin, uint64(i))
@@ -291,7 +291,7 @@ func failing(t testing.TB, script []string, at, times int, also func(vfs.Op) boo
 // data that the kernel has dropped. After a transient error, a retry must succeed once the cause is gone. In both
 // cases, acknowledged records must survive a restart or a power loss.
 func TestEnumerateFailures(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	all := newTally()
 	retried := 0
 	for i, script := range scripts() {
@@ -384,7 +384,7 @@ func (r *run) finished(err error, f failure) error {
 // power. No software can prevent that data loss, but the log must detect it. The exception is when the log's last write
 // is lost entirely, because only other nodes can detect that.
 func TestEnumerateLies(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	all := newTally()
 	for i, script := range scripts() {
 		enumerateLies(t, all, script, uint64(i))

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // smallScript produces a log that is small enough for a test to flip each of its bits. The log ends up with two
@@ -93,7 +93,7 @@ func (r *run) damaged(all *tally, row, what string, wide bool, do func(m *vfs.Me
 // flips only one bit per byte. If a flipped bit could look like the end of the log, acknowledged votes would be lost
 // silently (docs/reference/faults.md F17).
 func TestEnumerateBits(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	all := newTally()
 	r := closedRun(t, smallScript, false)
 	enumerateBits(t, all, r)
@@ -135,9 +135,9 @@ func enumerateBits(t testing.TB, all *tally, r *run) {
 // content, made unreadable, or overwritten with another sector of this log or of another node's log. The test also
 // zeroes entire pages and file tails (docs/reference/faults.md F16, F18, F19).
 func TestEnumerateSectors(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	scripts := sectorScripts
-	if !testlong.Enabled() {
+	if !testutil.LongEnabled() {
 		scripts = scripts[:1]
 	}
 	all := newTally()

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"io/fs"
 
-	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/wire/plant"
+	"github.com/paxbench/paxbench/internal/fileutil"
+	"github.com/paxbench/paxbench/internal/plant"
 )
 
 var (
@@ -38,7 +38,7 @@ type FullError struct {
 }
 
 func (e *FullError) Error() string {
-	if transient.Of(e.Err) == transient.Disk {
+	if fileutil.ShortageOf(e.Err) == fileutil.DiskFull {
 		return fmt.Sprintf("disk full: %v", e.Err)
 	}
 	return fmt.Sprintf("write failed temporarily: %v", e.Err)
@@ -64,10 +64,10 @@ func asSyncError(err error) error {
 
 // isTransient reports whether the operation that failed with err lost no data and may be retried later.
 func isTransient(err error) bool {
-	if plant.Is(plant.DescriptorsEndLog) && transient.Of(err) == transient.Files {
+	if plant.Is(plant.DescriptorsEndLog) && fileutil.ShortageOf(err) == fileutil.FilesExhausted {
 		return false
 	}
-	return transient.Of(err) != transient.None && !errors.As(err, new(*syncError))
+	return fileutil.ShortageOf(err) != fileutil.NoShortage && !errors.As(err, new(*syncError))
 }
 
 // isFull reports whether err is transient and means that the disk or a quota is full.
@@ -78,7 +78,7 @@ func isFull(err error) bool { return vfs.IsFull(err) && isTransient(err) }
 func syncDir(fsys FS, dir string) error {
 	err := fsys.SyncDir(dir)
 	var path *fs.PathError
-	if transient.Of(err) == transient.Files || errors.As(err, &path) && path.Op == "open" {
+	if fileutil.ShortageOf(err) == fileutil.FilesExhausted || errors.As(err, &path) && path.Op == "open" {
 		return err
 	}
 	return asSyncError(err)

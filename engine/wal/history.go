@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // Verdict describes the state in which Replay found the end of the log. Damage anywhere else makes Replay fail instead.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/paxbench/paxbench/wire/plant"
+	"github.com/paxbench/paxbench/internal/plant"
 )
 
 // TestPlanted checks that the fault injection tests can detect bugs. It enables each deliberate bug in the log in turn,

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/base/aside"
+	"github.com/paxbench/paxbench/internal/fileutil"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // Rejoin replaces a lost or corrupt log with an empty one that is marked as having lost records (see Log.Suspect and
@@ -57,7 +57,7 @@ func rejoin(c *Config, why string) error {
 	}
 	// The spares of an earlier Rejoin are large, and hold only records that a snapshot had replaced.
 	for _, n := range names {
-		if strings.HasPrefix(n, sparePrefix) && strings.HasSuffix(n, aside.Suffix) {
+		if strings.HasPrefix(n, sparePrefix) && strings.HasSuffix(n, fileutil.AsideSuffix) {
 			if err := c.FS.Remove(filepath.Join(c.Dir, n)); err != nil {
 				return fmt.Errorf("wal: rejoin: remove an old spare: %w", err)
 			}
@@ -126,7 +126,7 @@ func checkVersions(fsys FS, dir string) error {
 
 // moveAside durably renames those of the directory's names that match.
 func moveAside(c *Config, names []string, match func(string) bool) error {
-	suffix := aside.NextSuffix(names)
+	suffix := fileutil.NextAsideSuffix(names)
 	for _, n := range names {
 		if !match(n) {
 			continue

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/base/aside"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/fileutil"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -127,7 +127,7 @@ func (r *run) rejoined(all *tally, m *vfs.Mem, salt uint64, what string) {
 // records. A node with such a log would vote although it has forgotten its earlier votes (docs/reference/faults.md
 // F32).
 func TestEnumerateRejoin(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	all := newTally()
 	enumerateRejoin(t, all)
 	all.report(t)
@@ -165,7 +165,7 @@ func TestRejoinRefuses(t *testing.T) {
 	if err := Rejoin(c, "why"); err != nil {
 		t.Fatal(err)
 	}
-	if aside, err := vfs.ReadFile(r.m, segmentFile(4)+aside.Suffix); err != nil || len(aside) != len(before) {
+	if aside, err := vfs.ReadFile(r.m, segmentFile(4)+fileutil.AsideSuffix); err != nil || len(aside) != len(before) {
 		t.Errorf("put aside: %d bytes of %d, %v", len(aside), len(before), err)
 	}
 	c.Bootstrap = true
@@ -186,7 +186,7 @@ func TestRejoinKeepsEarlierLogs(t *testing.T) {
 	kept := map[string]string{}
 	for i := range 3 {
 		names, _ := m.List(testDir)
-		suffix := aside.NextSuffix(names)
+		suffix := fileutil.NextAsideSuffix(names)
 		for _, n := range names {
 			if _, segment := parseName(n, segmentPrefix); segment || n == identityName {
 				p, _ := vfs.ReadFile(m, filepath.Join(testDir, n))
@@ -212,11 +212,11 @@ func TestWhatRejoinKeeps(t *testing.T) {
 		file, becomes string // becomes is "" if the file is removed
 		interrupted   bool
 	}{
-		{file: identityName, becomes: identityName + aside.Suffix},
-		{file: spare, becomes: spare + aside.Suffix},
-		{file: spare + aside.Suffix},
-		{file: "a" + aside.Suffix, becomes: "a" + aside.Suffix},
-		{file: "a" + aside.Suffix, becomes: "a" + aside.Suffix, interrupted: true},
+		{file: identityName, becomes: identityName + fileutil.AsideSuffix},
+		{file: spare, becomes: spare + fileutil.AsideSuffix},
+		{file: spare + fileutil.AsideSuffix},
+		{file: "a" + fileutil.AsideSuffix, becomes: "a" + fileutil.AsideSuffix},
+		{file: "a" + fileutil.AsideSuffix, becomes: "a" + fileutil.AsideSuffix, interrupted: true},
 		{file: "a" + tmpSuffix},
 		{file: "z" + tmpSuffix},
 	} {
@@ -245,7 +245,7 @@ func TestRejoinIgnoresWhatItDoesNotNeed(t *testing.T) {
 		"a newer segment that was set aside": func(m *vfs.Mem) {
 			p, _ := vfs.ReadFile(m, segmentFile(1))
 			le.PutUint32(p[8:], Version+1)
-			m.WriteFile(segmentFile(1)+aside.Suffix, reseal(p))
+			m.WriteFile(segmentFile(1)+fileutil.AsideSuffix, reseal(p))
 		},
 		"a bad sector in the old mark": func(m *vfs.Mem) {
 			failOp(m, "openread", filepath.Join(testDir, suspectName), syscall.EIO)

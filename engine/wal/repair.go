@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/base/aside"
+	"github.com/paxbench/paxbench/internal/fileutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -200,7 +200,7 @@ func (r *repair) write() error {
 	if err != nil {
 		return fmt.Errorf("wal: repair: %w", err)
 	}
-	suffix := aside.NextSuffix(names)
+	suffix := fileutil.NextAsideSuffix(names)
 	for _, s := range r.segs {
 		if !s.dirty {
 			continue

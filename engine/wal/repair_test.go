@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/base/aside"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/fileutil"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -239,7 +239,7 @@ func sameFiles(a, b *vfs.Mem, fault func(string, ...any)) {
 // restore the original bytes or change nothing, because one wrong byte could make a node break a promise
 // (docs/reference/faults.md F24).
 func TestEnumerateRepair(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	var n repairTally
 	for _, script := range [][]string{smallScript, fixedScript} {
 		enumerateRepair(t, &n, script)
@@ -292,7 +292,7 @@ func enumerateRepair(t testing.TB, n *repairTally, script []string) {
 // TestRepairVotedOtherwise gives Repair a peer that voted for the same slots at a different ballot. The peer's records
 // have the right lengths but the wrong content, so Repair must not use them unchanged.
 func TestRepairVotedOtherwise(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	var n repairTally
 	enumerateRepairOthers(t, &n)
 	n.report(t)
@@ -326,7 +326,7 @@ func enumerateRepairOthers(t testing.TB, n *repairTally) {
 // TestRepairEach zeroes a different sector in each of three logs, and repairs each log from the other two damaged ones.
 // Every vote still exists somewhere, so the cluster should be able to recover (docs/reference/faults.md F24).
 func TestRepairEach(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	var n repairTally
 	var script []string
 	for _, line := range fixedScript {
@@ -394,7 +394,7 @@ func TestRepairEach(t *testing.T) {
 // TestRepairCrash loses power at each operation of a repair and then repeats the repair. This would fail if a crash
 // could leave a segment missing or partly written.
 func TestRepairCrash(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	r := closedRun(t, smallScript, false)
 	used, from := r.used(t), r.peersOf(t, smallScript)
 	for id := uint64(3); id <= 4; id++ {
@@ -423,7 +423,7 @@ func TestRepairCrash(t *testing.T) {
 				t.Fatalf("crash at %d: %s is not what it was (%v)", at, name, err)
 			}
 		}
-		if p, err := vfs.ReadFile(m, segmentFile(3)+aside.Suffix); err != nil || !allZero(p[3*sectorSize:4*sectorSize]) {
+		if p, err := vfs.ReadFile(m, segmentFile(3)+fileutil.AsideSuffix); err != nil || !allZero(p[3*sectorSize:4*sectorSize]) {
 			t.Fatalf("crash at %d: the damaged file was not kept (%v)", at, err)
 		}
 	}
@@ -470,7 +470,7 @@ func TestRepairRefuses(t *testing.T) {
 // FuzzRepairFrom repairs a log from a source directory with arbitrary content. Repair must restore the original log or
 // change nothing, and must neither panic nor hang.
 func FuzzRepairFrom(f *testing.F) {
-	testlong.Only(f)
+	testutil.Long(f)
 	r := closedRun(f, smallScript, false)
 	used, from := r.used(f), r.peersOf(f, smallScript)
 	p, err := vfs.ReadFile(r.m, filepath.Join(from[0], segmentName(1)))

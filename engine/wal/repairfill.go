@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // These constants limit the search for the content of one damaged range. The search checks at most 2^14 guesses against

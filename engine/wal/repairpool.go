@@ -9,7 +9,7 @@ import (
 	"sort"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/base/aside"
+	"github.com/paxbench/paxbench/internal/fileutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -81,7 +81,7 @@ func (p *pool) load() {
 			continue
 		}
 		for _, n := range names {
-			original, _ := aside.Parse(n)
+			original, _ := fileutil.ParseAside(n)
 			_, segment := parseName(original, segmentPrefix)
 			_, spare := parseName(original, sparePrefix)
 			if !segment && !spare {

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // Replay reads the log, calls fn for every record in order, and prepares the log for Append. It must be called exactly

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/wire/plant"
+	"github.com/paxbench/paxbench/internal/plant"
 )
 
 // rotate ends the active segment and starts a new one that has space for a record of the given size in bytes. The steps

@@ -7,8 +7,8 @@ import (
 	"hash/crc32"
 	"io"
 
-	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/fileutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -106,7 +106,7 @@ func readAt(f vfs.File, name string, p []byte, off int64) error {
 
 // readError returns the error for a failed read at the given offset. It is a *CorruptError only if the file is at fault.
 func readError(name string, off int64, err error) error {
-	if transient.Inaccessible(err) {
+	if fileutil.Inaccessible(err) {
 		return fmt.Errorf("wal: read %s: %w", name, err)
 	}
 	return &CorruptError{File: name, Offset: off, Reason: fmt.Sprintf("cannot be read: %v", err), Err: err}

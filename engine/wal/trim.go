@@ -3,8 +3,8 @@ package wal
 import (
 	"slices"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // Trim tells the log that a durable snapshot covers Paxos group g's slots below the given one. Segments that no group

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -63,7 +63,7 @@ func wantCorrupt(t *testing.T, err error, file string) {
 // TestEveryByteFlipped flips a bit in each byte of a two-segment log, to check that acknowledged votes are never lost
 // silently. Replay must refuse the log, lose nothing, or lose only the last commit group and report a torn tail.
 func TestEveryByteFlipped(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	m := vfs.NewMem()
 	const votes = 10
 	smallLog(t, memConfig(m), 700, votes)

@@ -19,8 +19,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/system"
 	"github.com/paxbench/paxbench/engine/history"
-	"github.com/paxbench/paxbench/internal/test/testbin"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // These tests run the example, and with it the benchmark's side of every adapter, with real processes. The test binary
@@ -32,7 +31,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == "paxbench-adapter" {
 		bench.ServeSystems(planted{})
 	}
-	testbin.Main(m, &paxbench)
+	testutil.MainWithBinary(m, &paxbench)
 }
 
 // TestPrograms checks that a run's identity covers the adapter and the server, so that a sweep notices an upgrade.
@@ -176,7 +175,7 @@ func TestStaleReads(t *testing.T) {
 
 // TestKill checks that the benchmark finds the leader, restarts it, and sees it catch up.
 func TestKill(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := config(t, "")
 	f, err := cluster.ParseFault("kill:leader@100ms+200ms")
 	if err != nil {

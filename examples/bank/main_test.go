@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/workload"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -46,7 +46,7 @@ func forgetful(c *engine.Config) {
 
 // The audit must pass the bank while its leader is killed under load, and must fail a bank that ignores its snapshots.
 func TestLeaderKilledUnderLoad(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	for bank, violated := range map[string]bool{"correct": false, "forgetful": true} {
 		t.Setenv("BANK", bank)
 		fault, err := cluster.ParseFault("kill:leader@500ms+100ms")

@@ -22,7 +22,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/custom"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 var kills = flag.Int("kills", 3, "number of processes to kill")
@@ -118,7 +118,7 @@ func (c *cluster) read(id int, key string) (count int) {
 // Each writer increments a counter at one node, and expects exactly 1, 2, 3 and so on. After an unknown outcome it moves
 // to a new counter. Meanwhile the test kills processes. In the end, it reads every counter from every replica.
 func TestKillsUnderLoad(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	c := startCluster(t)
 
 	type outcome struct{ least, most int }

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // asService is the environment variable that makes the test binary run as the service.
@@ -96,7 +96,7 @@ var started = time.Now()
 // leader under load and restarts it. It then kills another process, so that every majority must include the restarted
 // one.
 func TestLeaderKilledUnderLoad(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	pid := os.Getpid()
 	c := &cluster{t: t, dir: t.TempDir(), host: fmt.Sprintf("127.%d.%d.%d", 1+pid>>14&0x7f, pid>>7&0x7f, 1+pid&0x7f)}
 	for id := 1; id <= 3; id++ {

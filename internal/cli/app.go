@@ -10,9 +10,9 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/paxbench/paxbench/internal/base/buildinfo"
-	"github.com/paxbench/paxbench/internal/base/setting"
+	"github.com/paxbench/paxbench/internal/machine"
 	"github.com/paxbench/paxbench/internal/render"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -124,7 +124,7 @@ measurement, 7 something needs attention, 8 the cluster accepts no writes, 9 no 
 	root.SetHelpFunc(a.help)
 	Add(root.Flags(), setting.Table{{Name: "version", Value: new(bool),
 		Usage: "print the version, the commit and the Go release"}})
-	root.Version = VersionLine(buildinfo.Version())
+	root.Version = VersionLine(machine.BuildVersion())
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetFlagErrorFunc(flagError)
 	for _, g := range groups {

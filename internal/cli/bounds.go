@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/setting"
-	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/units"
 	"github.com/spf13/pflag"
 )
 

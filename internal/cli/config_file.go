@@ -5,7 +5,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/paxbench/paxbench/internal/base/bounded"
+	"github.com/paxbench/paxbench/internal/userfile"
 	"go.yaml.in/yaml/v4"
 	"go.yaml.in/yaml/v4/plugin/loaderlimits"
 )
@@ -31,7 +31,7 @@ func readConfig(path string) (string, error) {
 		return "", fmt.Errorf("%s is larger than the limit of %d KiB; check that it is the right file",
 			path, configBytesMax>>10)
 	}
-	text, err := bounded.Text(raw)
+	text, err := userfile.Text(raw)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/paxbench/paxbench/internal/base/bounded"
-	"github.com/paxbench/paxbench/internal/base/setting"
+	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/userfile"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v4"
@@ -117,7 +117,7 @@ func (a *App) checkEnv(cmd *cobra.Command) error {
 
 // knownVariables returns the variables that any command reads.
 func knownVariables(root *cobra.Command) []string {
-	known := []string{EnvName("config"), bounded.LimitVariable}
+	known := []string{EnvName("config"), userfile.LimitVariable}
 	for _, cmd := range Commands(root) {
 		for _, name := range SettingNames(cmd.Flags()) {
 			known = append(known, EnvName(name))

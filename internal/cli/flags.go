@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/paxbench/paxbench/internal/base/setting"
-	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/units"
 	"github.com/spf13/pflag"
 )
 

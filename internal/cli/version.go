@@ -6,8 +6,8 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/paxbench/paxbench/internal/base/buildinfo"
-	"github.com/paxbench/paxbench/wire/plant"
+	"github.com/paxbench/paxbench/internal/machine"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/spf13/cobra"
 )
 
@@ -18,7 +18,7 @@ func newVersion(a *App) *cobra.Command {
 		Args:  NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			a.Begin()
-			_, err := fmt.Fprintln(a.Stdout(), VersionLine(buildinfo.Version()))
+			_, err := fmt.Fprintln(a.Stdout(), VersionLine(machine.BuildVersion()))
 			return err
 		},
 	}

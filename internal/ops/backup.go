@@ -7,11 +7,11 @@ import (
 	"io"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/outfile"
-	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/ops/backup"
+	"github.com/paxbench/paxbench/internal/setting"
+	"github.com/paxbench/paxbench/internal/userfile"
 	"github.com/spf13/cobra"
 )
 
@@ -72,7 +72,7 @@ func (a *app) backup(c *backupConfig) error {
 		return err
 	}
 	if c.output != "" {
-		if err := outfile.Check(c.output); err != nil {
+		if err := userfile.CheckOutput(c.output); err != nil {
 			return fmt.Errorf("--output %s: %w", c.output, err)
 		}
 	}
@@ -114,7 +114,7 @@ func (a *app) saveBackup(ctx context.Context, nodes admin.Nodes, file string) er
 	}
 	copied, w := io.Pipe()
 	go func() { w.CloseWithError(backup.Write(ctx, nodes, w, a.Warnf)) }()
-	err := outfile.Replace(file, copied, 0o600)
+	err := userfile.Replace(file, copied, 0o600)
 	copied.Close() // stops the backup if writing the file failed, for example on a full disk
 	if unreachable, ok := errors.AsType[*admin.UnreachableError](err); ok {
 		return unreachable // this error needs no further context

@@ -8,15 +8,14 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport/certs"
-	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/cli"
-	"github.com/paxbench/paxbench/internal/ops/certdir"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
 
 func newCert(a *app) *cobra.Command {
-	c := &certdir.Request{Nodes: 3, Roles: []certs.Role{certs.Read, certs.Write, certs.Admin}}
+	c := &Request{Nodes: 3, Roles: []certs.Role{certs.Read, certs.Write, certs.Admin}}
 	cmd := &cobra.Command{
 		Use:   "cert",
 		Short: "Create the TLS certificates for a cluster",

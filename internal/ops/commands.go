@@ -1,4 +1,5 @@
-// Package ops holds the commands that run, inspect and repair a cluster.
+// Package ops holds the commands that run, use, inspect and repair a cluster: their flags, help and output. The
+// packages below it do the work.
 package ops
 
 import (
@@ -11,6 +12,6 @@ type app struct{ *cli.App }
 // Commands returns the commands, with the most important first.
 func Commands(shared *cli.App) []*cobra.Command {
 	a := &app{shared}
-	return []*cobra.Command{newServe(a), newStatus(a), newMembers(a), newTransfer(a), newSubscribe(a), newCert(a),
-		newBackup(a), newRestore(a), newRefound(a), newWAL(a)}
+	return []*cobra.Command{newServe(a), newKV(shared), newStatus(a), newMembers(a), newTransfer(a), newSubscribe(a),
+		newCert(a), newBackup(a), newRestore(a), newRefound(a), newWAL(a)}
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/internal/cli"
-	"github.com/paxbench/paxbench/internal/ops/diagnose"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
+	"github.com/paxbench/paxbench/internal/ops/status"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -65,7 +65,7 @@ func TestStatusEscapes(t *testing.T) {
 	const escapes = "\x1b[2J\u009b"
 	for _, format := range []string{"text", "json"} {
 		var out strings.Builder
-		answer := &diagnose.Status{Attention: []diagnose.Finding{{What: escapes}}, Notes: []string{escapes}}
+		answer := &status.Status{Attention: []status.Finding{{What: escapes}}, Notes: []string{escapes}}
 		if err := (&statusConfig{format: format}).show(&out, answer, nil); err != nil {
 			t.Fatal(err)
 		}

@@ -8,12 +8,11 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/paxbench/paxbench/internal/base/dns"
-	"github.com/paxbench/paxbench/internal/base/exposure"
-	"github.com/paxbench/paxbench/internal/base/machine"
 	"github.com/paxbench/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/machine"
+	"github.com/paxbench/paxbench/internal/netutil"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
-	"github.com/paxbench/paxbench/internal/ops/nodehttp"
+	"github.com/paxbench/paxbench/internal/ops/serve"
 )
 
 // This file diagnoses problems with a node's listen address. Without --listen, a node listens on its own address from
@@ -31,13 +30,13 @@ func (c *serveConfig) wildcardListenFlag() string {
 func (c *serveConfig) warnOfLoopback(at net.Addr, logger *slog.Logger) {
 	own := hostOf(c.Peers[c.Node])
 	tcp, ok := at.(*net.TCPAddr)
-	if !ok || !tcp.IP.IsLoopback() || !c.listenByPeers || dns.IsLoopback(c.Peers[c.Node]) {
+	if !ok || !tcp.IP.IsLoopback() || !c.listenByPeers || netutil.IsLoopback(c.Peers[c.Node]) {
 		return
 	}
 	elsewhere := len(c.Peers) == 1
 	for _, addr := range c.Peers {
 		host := hostOf(addr)
-		elsewhere = elsewhere || host != own && !dns.IsLoopback(addr)
+		elsewhere = elsewhere || host != own && !netutil.IsLoopback(addr)
 	}
 	if elsewhere {
 		logger.Warn(fmt.Sprintf("other machines cannot reach this node: %q resolves to %v here; start it with %s, or "+
@@ -79,7 +78,7 @@ func checkLoopback(addr string) error {
 	if err != nil {
 		return err
 	}
-	return exposure.Check(at)
+	return netutil.CheckExposure(at)
 }
 
 // ownHosts returns the host names that the operator has given in the node's addresses.
@@ -94,7 +93,7 @@ func (c *serveConfig) explainOpen(err error) error {
 	if c.listenByPeers {
 		fix = ": set the listen address separately from --peers: " + c.wildcardListenFlag()
 	}
-	if exposed, ok := errors.AsType[*exposure.Error](err); ok {
+	if exposed, ok := errors.AsType[*netutil.ExposureError](err); ok {
 		return cli.Usagef("listening on %s: %v: %s", c.Listen, exposed, exposureRemedy)
 	}
 	if volatile, ok := errors.AsType[*machine.NotDurableError](err); ok {
@@ -109,7 +108,7 @@ func (c *serveConfig) explainOpen(err error) error {
 		return fmt.Errorf("%w\n  --http uses the same address: give it another port", err)
 	case errors.Is(err, syscall.EADDRINUSE):
 		return fmt.Errorf("%w\n  %s; or give this node another address in --peers on every node", err,
-			nodehttp.PortTaken(c.Listen))
+			serve.PortTaken(c.Listen))
 	}
 	return nodeconfig.Explain(err, c.NodeConfig)
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
-	"github.com/paxbench/paxbench/internal/ops/nodehttp"
+	"github.com/paxbench/paxbench/internal/ops/serve"
 )
 
 // TestPortTaken checks that the error for a port in use distinguishes a listener from an outgoing connection that
@@ -37,7 +37,7 @@ func TestPortTaken(t *testing.T) {
 			!strings.Contains(said, syscall.EADDRINUSE.Error()) {
 			t.Errorf("%s: %s", addr, said)
 		}
-		if _, _, err := nodehttp.ServePprof(addr); err == nil || !strings.Contains(err.Error(), want) {
+		if _, _, err := serve.ServePprof(addr); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("--pprof %s: %v", addr, err)
 		}
 	}

@@ -13,13 +13,13 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv/diskkv"
-	"github.com/paxbench/paxbench/internal/adminapi/newdir"
-	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/offline"
 	"github.com/paxbench/paxbench/internal/ops/admin"
-	"github.com/paxbench/paxbench/internal/ops/datadir"
-	"github.com/paxbench/paxbench/internal/ops/inherit"
 	"github.com/paxbench/paxbench/internal/ops/members"
+	"github.com/paxbench/paxbench/internal/ops/serve"
+	"github.com/paxbench/paxbench/internal/ops/waltool"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -88,13 +88,13 @@ func (a *app) refound(ctx context.Context, c *refoundConfig) error {
 		return cli.Usagef("refound needs --to: a new data directory")
 	}
 	a.Begin()
-	if err := newdir.CheckEmpty(c.Dir); err != nil {
+	if err := offline.CheckEmpty(c.Dir); err != nil {
 		return fmt.Errorf("--to: %w", err)
 	}
 	c.NewStore = func(wire.GroupID) engine.DiskStateMachine { return diskkv.NewReadOnly() }
 	p, err := engine.PlanRefounding(c.RefoundConfig)
 	if err != nil {
-		return datadir.Explain(err)
+		return waltool.Explain(err)
 	}
 	defer p.Close()
 	if !c.copied {
@@ -113,7 +113,7 @@ func (a *app) refound(ctx context.Context, c *refoundConfig) error {
 	if err := p.Write(); err != nil {
 		return err
 	}
-	if err := inherit.Carry(c.From, c.Dir); err != nil { // the new directory is complete without them
+	if err := serve.Carry(c.From, c.Dir); err != nil { // the new directory is complete without them
 		fmt.Fprintf(a.Err, "warning: the new node needs all its settings as flags: %v\n", err)
 	}
 	a.printNextSteps(p, c.Dir)

@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/internal/base/dns"
-	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/cli"
+	"github.com/paxbench/paxbench/internal/netutil"
 	"github.com/paxbench/paxbench/internal/ops/admin"
-	"github.com/paxbench/paxbench/internal/ops/inherit"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
+	"github.com/paxbench/paxbench/internal/ops/serve"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 )
 
@@ -125,7 +125,7 @@ func (a *app) restore(c *restoreConfig, name string) error {
 	}
 	old := r.Groups[0]
 	if old.OnDisk {
-		if err := inherit.NoteStoreOnDisk(c.Dir); err != nil {
+		if err := serve.NoteStoreOnDisk(c.Dir); err != nil {
 			a.Warnf("start the node with --store disk, because the directory cannot record that: %v", err)
 		}
 	}
@@ -152,7 +152,7 @@ func (c *restoreConfig) printNextSteps(a *app, p *engine.Refounding) {
 		return
 	}
 	more := ""
-	if !dns.IsLoopback(c.Members[c.Node]) {
+	if !netutil.IsLoopback(c.Members[c.Node]) {
 		more += fmt.Sprintf(" --tls certs/node-%d", c.Node)
 	}
 	if p.Quorums.Accept != 0 {

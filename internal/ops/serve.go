@@ -18,17 +18,16 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
-	"github.com/paxbench/paxbench/internal/adminapi/triage"
-	"github.com/paxbench/paxbench/internal/base/hidden"
-	"github.com/paxbench/paxbench/internal/base/machine"
-	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/faultdisk"
+	"github.com/paxbench/paxbench/internal/hidden"
+	"github.com/paxbench/paxbench/internal/machine"
+	"github.com/paxbench/paxbench/internal/offline"
 	"github.com/paxbench/paxbench/internal/ops/admin"
-	"github.com/paxbench/paxbench/internal/ops/inherit"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
-	"github.com/paxbench/paxbench/internal/ops/nodehttp"
+	"github.com/paxbench/paxbench/internal/ops/serve"
 	"github.com/paxbench/paxbench/internal/remedy"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -205,7 +204,7 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 	a.ConfigFlags(cmd, func() error {
 		c.SnapshotBytesGiven = fs.Changed("snapshot-bytes")
 		c.flags = serveFlags{fs}
-		return serve(a, c)
+		return runNode(a, c)
 	})
 	return cmd
 }
@@ -312,7 +311,7 @@ func (c *serveConfig) checkJoin() error {
 	return nil
 }
 
-func serve(a *app, c *serveConfig) error {
+func runNode(a *app, c *serveConfig) error {
 	if err := c.check(); err != nil {
 		return err
 	}
@@ -336,7 +335,7 @@ func serve(a *app, c *serveConfig) error {
 		c.Disk = faultdisk.New()
 	}
 	orphaned := c.watchParent(a, logger)
-	start, err := inherit.Begin(c.NodeConfig, c.start == startAlone, c.flags, logger.With("node", c.Node))
+	start, err := serve.Begin(c.NodeConfig, c.start == startAlone, c.flags, logger.With("node", c.Node))
 	if err != nil {
 		return c.explainOpen(err)
 	}
@@ -352,7 +351,7 @@ func serve(a *app, c *serveConfig) error {
 type serveProcess struct {
 	out      io.Writer
 	logger   *slog.Logger
-	start    *inherit.Start
+	start    *serve.Start
 	signals  chan os.Signal
 	hangups  chan os.Signal
 	orphaned <-chan struct{}
@@ -372,10 +371,10 @@ func (p *serveProcess) run(c *serveConfig) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	nodeconfig.TrackMemory(ctx, &config.Settings, logger.With("node", c.Node))
-	var m *nodehttp.Monitor
+	var m *serve.Monitor
 	if c.http != "" {
 		var err error
-		if m, err = nodehttp.Start(c.http, c.Cluster, c.Node); err != nil {
+		if m, err = serve.StartMonitor(c.http, c.Cluster, c.Node); err != nil {
 			return err
 		}
 		defer m.Close()
@@ -406,7 +405,7 @@ func (p *serveProcess) run(c *serveConfig) error {
 	if c.kvHTTP != "" {
 		own, err := cli.LoadTLS(c.TLS)
 		if err == nil {
-			stopKV, ready.KVHTTP, err = nodehttp.ServeKV(c.kvHTTP, c.kvHosts, node, own, m, logger)
+			stopKV, ready.KVHTTP, err = serve.ServeKV(c.kvHTTP, c.kvHosts, node, own, m, logger)
 		}
 		if err != nil {
 			return errors.Join(err, node.Close())
@@ -419,7 +418,7 @@ func (p *serveProcess) run(c *serveConfig) error {
 		go kvclient.Maintain(ctx, node, policy)
 	}
 	if c.pprof != "" {
-		stop, addr, err := nodehttp.ServePprof(c.pprof)
+		stop, addr, err := serve.ServePprof(c.pprof)
 		if err != nil {
 			return errors.Join(err, node.Close())
 		}
@@ -451,7 +450,7 @@ func (p *serveProcess) run(c *serveConfig) error {
 		logger.Info("stopping: the parent is gone", "node", c.Node)
 	case err := <-failed:
 		closed := fmt.Errorf("node %d failed: %w", c.Node, node.Close()) // Close returns err too
-		if triage.Cause(err) == remedy.StoreDamaged {
+		if offline.Cause(err) == remedy.StoreDamaged {
 			return remedy.For(remedy.Case{Cause: remedy.StoreFailed}).Wrap(closed)
 		}
 		return closed

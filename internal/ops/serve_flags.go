@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// serveFlags implements inherit.Flags.
+// serveFlags implements serve.Flags.
 type serveFlags struct{ set *pflag.FlagSet }
 
 func (f serveFlags) Given(name string) bool       { return f.set.Changed(name) }

@@ -4,12 +4,12 @@ import (
 	"io"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/base/setting"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/cli"
 	"github.com/paxbench/paxbench/internal/ops/admin"
-	"github.com/paxbench/paxbench/internal/ops/diagnose"
+	"github.com/paxbench/paxbench/internal/ops/status"
 	"github.com/paxbench/paxbench/internal/render"
+	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/paxbench/paxbench/wire"
 	"github.com/spf13/cobra"
 )
@@ -26,7 +26,7 @@ type statusConfig struct {
 
 // stateCodes maps each state to the exit code of the status command.
 var stateCodes = map[string]int{
-	diagnose.StateOK: cli.ExitOK, diagnose.StateAttention: cli.ExitAttention, diagnose.StateNoWrites: cli.ExitNoWrites,
+	status.StateOK: cli.ExitOK, status.StateAttention: cli.ExitAttention, status.StateNoWrites: cli.ExitNoWrites,
 }
 
 func newStatus(a *app) *cobra.Command {
@@ -88,7 +88,7 @@ func (a *app) status(c *statusConfig) error {
 	ctx, release := cli.Interruptible()
 	defer release()
 	for {
-		answer, err := diagnose.Cluster(ctx, c.nodes, cli.Quoted([]string{c.TLS}))
+		answer, err := status.Cluster(ctx, c.nodes, cli.Quoted([]string{c.TLS}))
 		if ctx.Err() != nil {
 			return cli.Exit(cli.ExitInterrupted, nil)
 		}
@@ -117,7 +117,7 @@ func (a *app) status(c *statusConfig) error {
 }
 
 // show prints the cluster's status. With --watch, failed may be set instead of answer, and show prints that error.
-func (c *statusConfig) show(w io.Writer, answer *diagnose.Status, failed error) error {
+func (c *statusConfig) show(w io.Writer, answer *status.Status, failed error) error {
 	if c.format == "json" {
 		if failed != nil {
 			return cli.JSONEncoder(w).Encode(map[string]any{"schema_version": 1, "time": time.Now(),

@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/paxbench/paxbench/internal/base/setting"
 	"github.com/paxbench/paxbench/internal/cli"
-	"github.com/paxbench/paxbench/internal/ops/datadir"
+	"github.com/paxbench/paxbench/internal/ops/waltool"
+	"github.com/paxbench/paxbench/internal/setting"
 )
 
 func newWAL(a *app) *cobra.Command {
@@ -38,7 +38,7 @@ func newWALInspect(a *app) *cobra.Command {
 			}
 			for _, dir := range dirs {
 				if err := tool.Inspect(dir, records); err != nil {
-					return datadir.Explain(err)
+					return waltool.Explain(err)
 				}
 			}
 			return nil
@@ -66,7 +66,7 @@ never acknowledged, unless the last write was complete and was damaged later.`,
 			a.Begin()
 			var errs []error
 			for _, dir := range dirs {
-				errs = append(errs, datadir.Explain(a.dirTool().Verify(dir)))
+				errs = append(errs, waltool.Explain(a.dirTool().Verify(dir)))
 			}
 			return errors.Join(errs...)
 		},
@@ -113,7 +113,7 @@ to the owner of the log's directory, so the node can still read them.`,
 			if err := needDirs(cmd, append(dirs, from...)); err != nil {
 				return err
 			}
-			return datadir.Explain(a.dirTool().Repair(dirs[0], from, dryRun))
+			return waltool.Explain(a.dirTool().Repair(dirs[0], from, dryRun))
 		},
 	}
 	cli.Add(cmd.Flags(), setting.Table{
@@ -124,4 +124,4 @@ to the owner of the log's directory, so the node can still read them.`,
 	return cmd
 }
 
-func (a *app) dirTool() datadir.Tool { return datadir.Tool{Out: a.Stdout(), Warnf: a.Warnf} }
+func (a *app) dirTool() waltool.Tool { return waltool.Tool{Out: a.Stdout(), Warnf: a.Warnf} }

@@ -1,9 +1,5 @@
 package remedy
 
-import (
-	"github.com/paxbench/paxbench/internal/base/doubt"
-)
-
 // A Cause is the reason why a node does not start, or does not vote.
 type Cause int
 
@@ -63,7 +59,7 @@ const (
 // A Case holds all that a remedy depends on.
 type Case struct {
 	Cause   Cause
-	Verdict doubt.Verdict // for Recovering and Stuck
+	Verdict Verdict // for Recovering and Stuck
 	Situation
 	Flags
 
@@ -101,7 +97,7 @@ type Status struct {
 	TornTail   bool
 	HealQuorum int
 
-	Verdict      string // the name of its doubt.Verdict, or "" if it is unknown
+	Verdict      string // the name of its Verdict, or "" if it is unknown
 	DamagedPeers int    // other voters that report Suspect without TornTail, or that still wait although all members run
 	PendingPeers int    // intact voters whose addition is not in force yet, so that their answers do not count
 }
@@ -110,16 +106,16 @@ type Status struct {
 // read at another moment, is derived from them.
 func (st Status) Case(s Situation) Case {
 	c := Case{Cause: Recovering, Situation: s}
-	reported := doubt.Parse(st.Verdict)
+	reported := ParseVerdict(st.Verdict)
 	switch {
 	case !st.Suspect:
-		c.Verdict = doubt.Intact
-	case reported != doubt.Intact && reported.BestEffort() == st.TornTail:
+		c.Verdict = Intact
+	case reported != Intact && reported.BestEffort() == st.TornTail:
 		c.Verdict = reported
 	case st.TornTail:
-		c.Verdict = doubt.Copied
+		c.Verdict = Copied
 	default:
-		c.Verdict = doubt.Damaged
+		c.Verdict = Damaged
 	}
 	inForce := len(s.Members) - st.PendingPeers
 	stillAlone := st.PendingPeers > 0 && inForce == 1 // the addition needs this node's vote

@@ -3,7 +3,6 @@ package remedy
 import (
 	"strings"
 
-	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -11,7 +10,7 @@ import (
 
 // example returns a case for a member. Its ID is 0, which the text shows as a placeholder.
 func example(cause Cause, members int) Case {
-	c := Case{Cause: cause, Verdict: doubt.Damaged, Situation: Situation{Whole: true}}
+	c := Case{Cause: cause, Verdict: Damaged, Situation: Situation{Whole: true}}
 	for id := range wire.NodeID(members) {
 		c.Members = append(c.Members, id)
 	}
@@ -56,11 +55,11 @@ func rareRows() []row {
 		usual("The last write is damaged", UnrepairedTail),
 		{"The same, and the node alone is a quorum", example(TornTail, 1)},
 		usual("The node has discarded an unfinished write, and does not vote", Recovering).
-			with(func(c *Case) { c.Verdict = doubt.Unfinished }),
+			with(func(c *Case) { c.Verdict = UnfinishedWrite }),
 		usual("The node runs on a copy of its directory, and does not vote", Recovering).
-			with(func(c *Case) { c.Verdict = doubt.Copied }),
+			with(func(c *Case) { c.Verdict = Copied }),
 		usual("The node recovers, and so do too many others", Stuck),
-		usual("The same, and the node has set its log aside, or a member has found its directory outdated", Stuck).with(func(c *Case) { c.Verdict = doubt.Lost }),
+		usual("The same, and the node has set its log aside, or a member has found its directory outdated", Stuck).with(func(c *Case) { c.Verdict = Lost }),
 	}
 }
 

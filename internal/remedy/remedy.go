@@ -4,8 +4,6 @@ package remedy
 
 import (
 	"slices"
-
-	"github.com/paxbench/paxbench/internal/base/doubt"
 )
 
 // A Remedy lists alternatives. The operator takes the first step whose condition holds and that is possible. There are no
@@ -210,20 +208,20 @@ func (c Case) diverged() []Step {
 
 func (c Case) recovering() []Step {
 	wait := either(Wait)
-	if c.Verdict >= doubt.Damaged {
+	if c.Verdict >= Damaged {
 		wait = append(wait, Step{WrongDirectory, UseOriginal})
 	}
-	if c.Verdict >= doubt.Damaged && c.mayBeJoining() {
+	if c.Verdict >= Damaged && c.mayBeJoining() {
 		wait = append(wait, Step{NeverAdded, JoinAgain})
 	}
 	switch {
-	case c.Verdict == doubt.Intact:
+	case c.Verdict == Intact:
 		return nil
-	case c.Verdict == doubt.Unfinished:
+	case c.Verdict == UnfinishedWrite:
 		return append(wait, Step{PeerLost, GiveUpWrite})
-	case c.Verdict == doubt.Moved, c.Verdict == doubt.Copied:
+	case c.Verdict == Moved, c.Verdict == Copied:
 		return append(wait, Step{CopyCurrent, RemoveMarker})
-	case c.Verdict < doubt.Damaged:
+	case c.Verdict < Damaged:
 		return wait
 	case c.PartlyAdded && c.Cause != Stuck && c.replaceable():
 		return append(wait, Step{StillWaits, Replace})
@@ -232,9 +230,9 @@ func (c Case) recovering() []Step {
 	case c.Removed, c.ReadReplica, !c.CanRecover() && c.replaceable():
 		return append(wait, when(StillWaits, c.lostVotes(StartEmpty))...) // it may yet learn of other members
 	case c.NeedsPeers: // AcceptTornTail would have no effect
-	case c.Verdict == doubt.Damaged && c.NeedsAll: // a move of the directory starts this recovery too
+	case c.Verdict == Damaged && c.NeedsAll: // a move of the directory starts this recovery too
 		return append(wait, Step{PowerLoss, AcceptTornTail}, Step{CopyCurrent, AcceptTornTail}, Step{Otherwise, Refound})
-	case c.Verdict == doubt.Damaged:
+	case c.Verdict == Damaged:
 		return append(wait, Step{PowerLoss, AcceptTornTail}, Step{Otherwise, Refound})
 	}
 	return append(wait, Step{Otherwise, Refound})

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/paxbench/paxbench/internal/base/doubt"
 )
 
 var update = flag.Bool("update", false, "rewrite the table in docs/reference/remedies.md")
@@ -45,7 +43,7 @@ func allCases(cause Cause) iter.Seq[Case] {
 				for i, fact := range facts {
 					*fact = bits>>i&1 == 1
 				}
-				for c.Verdict = doubt.Vouched; c.Verdict <= doubt.Lost; c.Verdict++ {
+				for c.Verdict = Vouched; c.Verdict <= Lost; c.Verdict++ {
 					if !yield(c) {
 						return
 					}
@@ -70,7 +68,7 @@ func TestEveryCase(t *testing.T) {
 			forbid(len(r.Steps) == 0, "has no remedy")
 			forbid(rejoins && !c.CanRecover() && cause != OtherNode, "cannot recover") // that situation is not its own
 			forbid(r.Has(Replace) && c.FixedMembers && cause != SecondCluster, "cannot change its members")
-			forbid(r.Has(AcceptTornTail) && runs && c.Verdict != doubt.Damaged, "cannot be vouched for")
+			forbid(r.Has(AcceptTornTail) && runs && c.Verdict != Damaged, "cannot be vouched for")
 			forbid(r.Has(AcceptTornTail) && c.CanRecover() && cause != Stuck, "needs no vouching")
 			forbid(r.Has(StartAfterPeers) && len(c.Members) == 2 && cause != NoDonor, "would wait for ever")
 			forbid(cause == NoAccess && !slices.Equal(r.Steps, either(FixAccess)), "has lost nothing")
@@ -79,7 +77,7 @@ func TestEveryCase(t *testing.T) {
 			forbid(!runs && asks(PowerLoss) && !asks(NoPowerLoss), "is not told that the write may be acknowledged")
 			for _, s := range r.Steps {
 				forbid(s.Do == AcceptTornTail && s.If != PowerLoss && s.If != CopyCurrent, "may lose an acknowledged write")
-				forbid(s.Do == GiveUpWrite && (s.If != PeerLost || c.Verdict != doubt.Unfinished), "could wait instead")
+				forbid(s.Do == GiveUpWrite && (s.If != PeerLost || c.Verdict != UnfinishedWrite), "could wait instead")
 				forbid(s.Do == Bootstrap && s.If != NeverRan, "may forget its votes")
 			}
 		}
@@ -128,7 +126,7 @@ func TestRunningNode(t *testing.T) {
 // only members, so it would wait for ever. A member must never be told to start over.
 func TestDamagedJoiner(t *testing.T) {
 	c := example(Recovering, 3)
-	c.Verdict = doubt.Damaged
+	c.Verdict = Damaged
 	if r := For(c); r.Has(JoinAgain) {
 		t.Errorf("a member is told: %v", r)
 	}
@@ -141,7 +139,7 @@ func TestDamagedJoiner(t *testing.T) {
 // TestUnlistedNodeMayNeedNewID checks the advice for a node that has lost its data, and so cannot know of its removal. Under
 // its old ID, it would wait to join for ever.
 func TestUnlistedNodeMayNeedNewID(t *testing.T) {
-	r := For(Case{Cause: Recovering, Verdict: doubt.Lost, Situation: Situation{Node: 4}})
+	r := For(Case{Cause: Recovering, Verdict: Lost, Situation: Situation{Node: 4}})
 	if !r.Has(JoinAgain) || !strings.Contains(r.String(), "ID that was never used") {
 		t.Errorf("the advice is: %v", r)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // sliceOf returns a closed loop's slice of 250 ms with fast operations of 1 ms. If stalled is not 0, that many more
@@ -53,7 +53,7 @@ func TestPoolKeepsStalls(t *testing.T) {
 // of the machine too: here one run in ten has a p99 of up to 20 times the usual. Equal builds must still pass, and a
 // stall must still fail.
 func TestRatesWithHeavyTails(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	regressions := func(trials uint64, stall float64) (n int) {
 		for seed := range trials {
 			rng := rand.New(rand.NewPCG(seed, 1))

@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/bounded"
+	"github.com/paxbench/paxbench/internal/userfile"
 )
 
 // HostError reports that the recorded sets come from different kinds of machines, or differently shaped networks.
@@ -31,7 +31,7 @@ func Read(path string, force ...bool) ([]*result.Result, error) {
 	}
 	files := []string{path}
 	if info.IsDir() {
-		if files, err = bounded.Files(path, ".json"); err != nil {
+		if files, err = userfile.Files(path, ".json"); err != nil {
 			return nil, err
 		}
 		if len(files) == 0 {
@@ -40,7 +40,7 @@ func Read(path string, force ...bool) ([]*result.Result, error) {
 	}
 	var runs []*result.Result
 	for _, file := range files {
-		text, err := bounded.ReadTextFile(file)
+		text, err := userfile.ReadTextFile(file)
 		if err != nil {
 			return nil, err
 		}

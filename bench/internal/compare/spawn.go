@@ -13,7 +13,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/child"
+	"github.com/paxbench/paxbench/internal/child"
 )
 
 func command(binary string, args []string) *exec.Cmd {

@@ -18,7 +18,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/compare"
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/child"
+	"github.com/paxbench/paxbench/internal/child"
 )
 
 // This file runs a live comparison: it measures each of its two sides in child processes, which may be other

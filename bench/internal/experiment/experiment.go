@@ -16,8 +16,8 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/compare"
 	"github.com/paxbench/paxbench/bench/internal/rounds"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/bounded"
 	"github.com/paxbench/paxbench/internal/render"
+	"github.com/paxbench/paxbench/internal/userfile"
 )
 
 // Plan describes an experiment.
@@ -75,7 +75,7 @@ var kinds = map[string]func() Record{
 // Decode decodes the record of an experiment. It returns nil, nil if text is the record of a plain run.
 func Decode(text []byte) (Record, error) {
 	var head Head
-	objects, err := bounded.SplitJSON(text)
+	objects, err := userfile.SplitJSON(text)
 	if err == nil && len(objects) > 1 {
 		return nil, fmt.Errorf("the file holds %d records; give each a file of its own", len(objects))
 	}

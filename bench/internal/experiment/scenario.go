@@ -17,9 +17,9 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/rounds"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/hidden"
-	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/internal/render"
+	"github.com/paxbench/paxbench/internal/units"
 )
 
 // Names of the scenarios.

@@ -17,7 +17,7 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/outfile"
+	"github.com/paxbench/paxbench/internal/userfile"
 )
 
 // Sweep measures every combination of some settings, in interleaved rounds. The first combination is the baseline. Each
@@ -240,7 +240,7 @@ func (s *Sweep) save(l *Lab, row *SweepRow, programs []string, retry bool) error
 			return err
 		}
 	}
-	return outfile.Write(file, b.Bytes())
+	return userfile.Write(file, b.Bytes())
 }
 
 // keepOld renames an existing record to the first free name of FILE.old1, FILE.old2 and so on. Reports read only

@@ -10,8 +10,8 @@ import (
 
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/proxy"
-	"github.com/paxbench/paxbench/internal/base/units"
 	"github.com/paxbench/paxbench/internal/faultdisk"
+	"github.com/paxbench/paxbench/internal/units"
 )
 
 // Params are a fault's parameters. Each kind accepts a subset of them. A zero field means that the parameter was not

@@ -15,7 +15,7 @@ import (
 	"github.com/paxbench/paxbench/bench/system"
 	historyfile "github.com/paxbench/paxbench/engine/history"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/base/outfile"
+	"github.com/paxbench/paxbench/internal/userfile"
 )
 
 func (s *subject) Report(out *result.Result) {
@@ -119,7 +119,7 @@ func saveHistory(path string, l *load.Config, f *findings) error {
 	}
 	calls.Flush()
 	_, err = w.Close()
-	return errors.Join(err, outfile.Copy(path, &file, 0o600))
+	return errors.Join(err, userfile.Copy(path, &file, 0o600))
 }
 
 // call converts o. The stamp stands for the value.

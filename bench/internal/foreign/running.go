@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/system"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 // This file attaches a run to a cluster that is already running, and holds its users' data.

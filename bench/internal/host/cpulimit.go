@@ -12,9 +12,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/base/child"
-	"github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/child"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // cpuLimit is the cgroup of one node. All processes of that node run in it, so the limit survives a restart.

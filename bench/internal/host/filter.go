@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/paxbench/paxbench/internal/base/child"
+	"github.com/paxbench/paxbench/internal/child"
 )
 
 // table is the run's own nftables table on one host. It exists only while packets are dropped.

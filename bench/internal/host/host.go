@@ -7,7 +7,7 @@ import (
 	"io"
 	"syscall"
 
-	"github.com/paxbench/paxbench/internal/base/child"
+	"github.com/paxbench/paxbench/internal/child"
 )
 
 // Host is one machine, or one network namespace. It is safe for concurrent use. Paths are paths on the host.

@@ -14,9 +14,9 @@ import (
 	"sync/atomic"
 
 	"github.com/paxbench/paxbench/bench/env"
-	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/base/child"
-	"github.com/paxbench/paxbench/internal/base/ports"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/child"
+	"github.com/paxbench/paxbench/internal/netutil"
 )
 
 // Local is this machine, used without an agent. Its ports are on the loopback interface.
@@ -24,7 +24,7 @@ type Local struct {
 	dir    string
 	ip     netip.Addr // where ports are reserved
 	mu     sync.Mutex
-	ports  []*ports.Port
+	ports  []*netutil.Port
 	nodes  []Process              // the processes that have a log, including some that have exited
 	limits map[int]*cpuLimit      // by node
 	meters map[int]*throttleMeter // by node
@@ -67,7 +67,7 @@ func (*Local) Open(_ context.Context, path string, tail int64) (io.ReadCloser, e
 }
 
 func (l *Local) ReservePort(context.Context) (string, error) {
-	port, err := ports.ReservePortOn(l.ip)
+	port, err := netutil.ReservePortOn(l.ip)
 	if err != nil {
 		return "", err
 	}

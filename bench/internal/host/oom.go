@@ -5,7 +5,7 @@ import (
 	"os"
 
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // oomKills is a variable so that a test need not exhaust the memory.

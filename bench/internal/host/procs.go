@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // By default, GOMAXPROCS is the number of cores. When one goroutine wakes another, the runtime also wakes an idle

@@ -14,8 +14,8 @@ import (
 	"syscall"
 
 	"github.com/paxbench/paxbench/bench/env"
-	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // Plan describes the hosts that a run needs.

@@ -19,8 +19,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/child"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/child"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestOpenRefuses checks that a plan that cannot work is refused with its cause before ssh runs, and leaves nothing.
@@ -152,7 +152,7 @@ func checkHost(t *testing.T, h Host) {
 
 // TestNamespaces checks partitions on this machine. As root, it runs again without privileges.
 func TestNamespaces(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	needNamespaces(t)
 	t.Parallel()
 	s := open(t, Plan{Nodes: 3, Filter: true, NoProbe: true})
@@ -173,7 +173,7 @@ func TestNamespaces(t *testing.T) {
 // policy of forwarding to drop, which br_netfilter applies to bridges too. A namespace plays the machine here, and it
 // also drops all other packets except on loopback, so that the test works without br_netfilter.
 func TestHostFirewall(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	needNamespaces(t)
 	t.Parallel()
 	if os.Getenv("TEST_IN_FIREWALL") == "" {
@@ -209,7 +209,7 @@ func TestHostFirewall(t *testing.T) {
 
 // TestVolumes checks disk faults on this machine, with and without namespaces, and that KeepData saves the files.
 func TestVolumes(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	needVolumes(t)
 	needNamespaces(t)
 	t.Parallel()
@@ -328,7 +328,7 @@ func checkKill(t *testing.T, p Plan, agents bool) {
 
 // TestKill checks that a killed run on this machine leaves nothing behind.
 func TestKill(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	needVolumes(t)
 	needNamespaces(t)
 	t.Parallel()

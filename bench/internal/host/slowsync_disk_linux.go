@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/paxbench/paxbench/internal/base/child"
+	"github.com/paxbench/paxbench/internal/child"
 )
 
 // SlowDisk controls one supervisor, which serves any number of processes. It is safe for concurrent use.

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/paxbench/paxbench/internal/base/child"
+	"github.com/paxbench/paxbench/internal/child"
 )
 
 // SyncFiles returns the files that a process and its descendants have open for writing with O_SYNC or O_DSYNC.

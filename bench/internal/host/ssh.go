@@ -19,7 +19,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/child"
+	"github.com/paxbench/paxbench/internal/child"
 )
 
 // defaultHostDir is on a disk on most systems, unlike /tmp.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 var labHosts = []string{"h1", "h2", "h3"}
@@ -36,7 +36,7 @@ func awaitClean(t *testing.T, hosts ...string) {
 
 // TestSSH checks every service of a site over ssh, with delayed links, a noisy login and an awkward directory.
 func TestSSH(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	needVolumes(t)
 	needNamespaces(t)
 	if !inLab(t, "--delay", "5ms", "--load-hosts", "1") {
@@ -90,7 +90,7 @@ func TestSSH(t *testing.T) {
 
 // TestSSHRefuses checks that Open names the host and the cause of each problem, and leaves nothing on any host.
 func TestSSHRefuses(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	needNamespaces(t)
 	if !inLab(t, "--load-hosts", "0") {
 		return
@@ -142,7 +142,7 @@ func TestNeverMaster(t *testing.T) {
 // TestControlMaster checks that a site neither ends the user's other session to a host nor ends with it, although the
 // user's configuration shares connections.
 func TestControlMaster(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	needNamespaces(t)
 	if !inLab(t, "--hosts", "1", "--load-hosts", "0") {
 		return
@@ -173,7 +173,7 @@ func TestControlMaster(t *testing.T) {
 // TestLostHost checks that a site notices a host that dies or goes silent before that host's processes count as exited,
 // and that all hosts end up clean, even the one that cannot be reached.
 func TestLostHost(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	needNamespaces(t)
 	if !inLab(t, "--hosts", "2", "--load-hosts", "0") {
 		return
@@ -206,7 +206,7 @@ func TestLostHost(t *testing.T) {
 
 // TestKillOverSSH checks that a killed run leaves nothing on its hosts.
 func TestKillOverSSH(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	needVolumes(t)
 	needNamespaces(t)
 	if !inLab(t, "--hosts", "2", "--load-hosts", "0") {

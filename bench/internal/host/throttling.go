@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // throttleMeter follows the kernel's counters of one node's CPU limit, which need not come from Site.LimitCPU.

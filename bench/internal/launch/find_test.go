@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/base/ports"
+	"github.com/paxbench/paxbench/internal/netutil"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
@@ -30,7 +30,7 @@ func TestFind(t *testing.T) {
 	c := start()
 	first := c.Member(1).Addr()
 	_, port, _ := net.SplitHostPort(first)
-	closed, err := ports.ReservePort()
+	closed, err := netutil.ReservePort()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +76,7 @@ func TestFindTwoClusters(t *testing.T) {
 	t.Parallel()
 	var addrs []string
 	for range 2 {
-		port, err := ports.ReservePort()
+		port, err := netutil.ReservePort()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -15,8 +15,8 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -267,7 +267,7 @@ func (r *Subject) auditState(ctx context.Context, i int, tally *runner.Tally) (f
 	err = r.scan(ctx, r.nodes.Addrs[i], func(query func(wire.GroupID, []byte) ([]byte, error)) (err error) {
 		f, err = r.loaded.Ledger.AuditGroups(max(r.nodes.Groups, 1), func(g wire.GroupID, req []byte) ([]byte, error) {
 			if r.program != nil {
-				req = append([]byte(health.ObserverPrefix), req...)
+				req = append([]byte(adminapi.ObserverPrefix), req...)
 			}
 			answer, err := query(g, req)
 			if hook := r.config.Hooks.Query; hook != nil {

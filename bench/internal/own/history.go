@@ -14,8 +14,8 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine/history"
-	"github.com/paxbench/paxbench/internal/base/outfile"
 	"github.com/paxbench/paxbench/internal/linearizability"
+	"github.com/paxbench/paxbench/internal/userfile"
 )
 
 // JudgeLimit is the time limit for the Porcupine linearizability check after a run.
@@ -110,7 +110,7 @@ func (rec *recording) deliver(c *Config) {
 	rec.end()
 	f, err := os.Open(rec.path)
 	if err == nil {
-		err = errors.Join(outfile.Copy(rec.wanted, f, privateMode), f.Close())
+		err = errors.Join(userfile.Copy(rec.wanted, f, privateMode), f.Close())
 	}
 	if rec.copied = err == nil; !rec.copied {
 		c.Unwritten(fmt.Errorf("the history stays in %s: %w", rec.path, err))

@@ -7,7 +7,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine/client"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/hidden"
 )
 
 // TestLivelockNeedsEvidence checks that a cluster which hangs, is silent or is merely slow does not count as livelocked.

@@ -21,9 +21,9 @@ import (
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/transport/certs"
-	"github.com/paxbench/paxbench/internal/base/units"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
+	"github.com/paxbench/paxbench/internal/units"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -85,7 +85,7 @@ type Subject struct {
 	members     []admin.Replica // members of a running cluster, in the order of nodes.Addrs
 	elsewhere   map[int]bool    // by ID, whether a member runs on another machine
 
-	machine    machine // what a running cluster runs
+	machine    machineKind // what a running cluster runs
 	base       baseline
 	guard      guard
 	filled     filled

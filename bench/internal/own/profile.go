@@ -16,8 +16,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/base/outfile"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/userfile"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -65,7 +65,7 @@ func (c *Config) keepProfile(file string, capture func() ([]byte, error)) {
 		c.Log("no profile %s: %v", file, err)
 		return
 	}
-	if err := outfile.Write(file, profile); err != nil {
+	if err := userfile.Write(file, profile); err != nil {
 		c.Unwritten(fmt.Errorf("profile: %w", err))
 	}
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/workload"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -31,7 +31,7 @@ import (
 const (
 	ProgramClient = "client"
 	greeting      = "paxbench workload 1: "
-	// SettingsQuery asks a node's health.Observer for the nodeconfig.Settings that it runs with.
+	// SettingsQuery asks a node's adminapi.Observer for the nodeconfig.Settings that it runs with.
 	SettingsQuery = "settings"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -223,18 +223,18 @@ func (r *Subject) checkCompatible(ctx context.Context, leader string) error {
 	return nil
 }
 
-// machine is a kind of state machine. The built-in ones have the names of --sm.
-type machine string
+// machineKind is a kind of state machine. The built-in ones have the names of --sm.
+type machineKind string
 
 const (
-	kvMachine    machine = "kv"
-	nullMachine  machine = "null"
-	usersMachine machine = "other"
+	kvMachine    machineKind = "kv"
+	nullMachine  machineKind = "null"
+	usersMachine machineKind = "other"
 )
 
 // identify finds out by queries which state machine a node runs. A user's may answer or reject any query, so only
 // well-formed answers, together with the rejection of a malformed query, show a built-in one.
-func identify(ctx context.Context, n *client.Node) (_ machine, failed error) {
+func identify(ctx context.Context, n *client.Node) (_ machineKind, failed error) {
 	ask := func(req []byte) (answer []byte, rejected bool) {
 		answer, _, err := n.Query(ctx, req, wire.QueryStale)
 		if err == nil {

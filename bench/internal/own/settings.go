@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -52,7 +52,7 @@ func (r *Subject) adoptSettings(ctx context.Context) error {
 func (r *Subject) settingsOf(ctx context.Context, i int, s nodeconfig.Settings) (nodeconfig.Settings, error) {
 	var reported nodeconfig.Settings
 	err := r.scan(ctx, r.nodes.Addrs[i], func(query func(wire.GroupID, []byte) ([]byte, error)) error {
-		text, err := query(1, []byte(health.ObserverPrefix+SettingsQuery))
+		text, err := query(1, []byte(adminapi.ObserverPrefix+SettingsQuery))
 		if err != nil {
 			return err
 		}

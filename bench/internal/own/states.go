@@ -9,8 +9,8 @@ import (
 
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -31,7 +31,7 @@ const (
 
 // replicaState describes one replica of a group. The digest is empty if the replica gave none.
 type replicaState struct {
-	health.Digest
+	adminapi.Digest
 	node     wire.NodeID
 	commands uint64
 }
@@ -132,7 +132,7 @@ func (r *Subject) readStates(ctx context.Context, previous [][]replicaState) [][
 }
 
 // digest returns the digest of the replica and the slot that s describes, or the zero value.
-func (r *Subject) digest(ctx context.Context, s *engine.Status) (d health.Digest) {
+func (r *Subject) digest(ctx context.Context, s *engine.Status) (d adminapi.Digest) {
 	for i, m := range r.cluster.Members() {
 		if m.Node() != s.Node {
 			continue
@@ -141,13 +141,13 @@ func (r *Subject) digest(ctx context.Context, s *engine.Status) (d health.Digest
 		if err != nil {
 			break
 		}
-		err = (&admin.Conn{Session: n}).Ask(ctx, s.Group, fmt.Sprint(health.DigestOp, s.Applied), &d)
+		err = (&admin.Conn{Session: n}).Ask(ctx, s.Group, fmt.Sprint(adminapi.DigestOp, s.Applied), &d)
 		n.Close()
 		if err == nil && d.Slot == s.Applied {
 			return d
 		}
 	}
-	return health.Digest{}
+	return adminapi.Digest{}
 }
 
 // uncomparedHashes returns why the statuses of each group's replicas cannot show that their states are equal, or "".

@@ -4,13 +4,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/adminapi"
 )
 
 // TestStateAcrossRestart checks that a change is a violation only where equal states must have equal digests, and that
 // the audit says so if it cannot tell.
 func TestStateAcrossRestart(t *testing.T) {
-	type digest = health.Digest
+	type digest = adminapi.Digest
 	state := func(d digest) [][]replicaState {
 		d.Slot = 9
 		return [][]replicaState{{{Digest: d}}}

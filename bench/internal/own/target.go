@@ -12,7 +12,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/engine/client"
-	"github.com/paxbench/paxbench/internal/base/openfiles"
+	"github.com/paxbench/paxbench/internal/machine"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -43,7 +43,7 @@ func dial(ctx context.Context, nodes admin.Nodes, routes map[int][]string, c loa
 	if groups > 1 { // with several groups, only the operation limit bounds the blocks in flight
 		config.QueueBlocks = min(max(c.Inflight, queueBlocks), 1<<20)
 	}
-	if limit := openfiles.Limit(); c.Own()+ownFiles > limit {
+	if limit := machine.FileLimit(); c.Own()+ownFiles > limit {
 		return nil, fmt.Errorf("bench: %d clients need about %d open files, but the limit is %d: "+
 			"raise it (ulimit -n), or use fewer --clients", c.Own(), c.Own()+ownFiles, limit)
 	}

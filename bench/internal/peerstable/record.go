@@ -14,7 +14,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/bounded"
+	"github.com/paxbench/paxbench/internal/userfile"
 )
 
 // SchemaVersion is the schema version of all records in this package.
@@ -195,9 +195,9 @@ func decode[T any](b []byte, where, kind string) (*T, error) {
 		SchemaVersion int    `json:"schema_version"`
 	}
 	r := new(T)
-	b, err := bounded.Text(b)
+	b, err := userfile.Text(b)
 	if err == nil {
-		err = bounded.CheckJSON(b)
+		err = userfile.CheckJSON(b)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", where, err)

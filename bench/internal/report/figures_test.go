@@ -17,7 +17,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/report"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestEveryFigure guards against any figure of the load being computed or printed wrongly. It runs loads in virtual
@@ -37,7 +37,7 @@ func TestEveryFigure(t *testing.T) {
 		{"open, reads of an empty store", load.Config{Rate: 1000, Inflight: 16, Reads: 1}, 1, false},
 		{"open, mixed calls, 2 generators", load.Config{Rate: 1000, Inflight: 16, Reads: 0.3, API: load.APICall}, 2, false},
 	}
-	if !testlong.Enabled() {
+	if !testutil.LongEnabled() {
 		cases = cases[2:4] // a closed and an open loop
 	}
 	for _, c := range cases {

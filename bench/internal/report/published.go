@@ -18,7 +18,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/experiment/systems"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/bounded"
+	"github.com/paxbench/paxbench/internal/userfile"
 )
 
 // These are the names of the files of a published set, relative to its directory.
@@ -73,7 +73,7 @@ type PublishedRecord struct {
 
 // ReadPublished reads the published set in dir.
 func ReadPublished(dir fs.FS) (*Published, error) {
-	text, err := bounded.ReadFS(dir, planFile)
+	text, err := userfile.ReadFS(dir, planFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("report: the directory has no %s, which lists what is published; 'paxbench report' "+
 			"shows other records", planFile)
@@ -142,7 +142,7 @@ func parsePlan(text string) (all []*PublishedExperiment, err error) {
 
 // readPublishedRecord returns nil if the file does not exist.
 func readPublishedRecord(dir fs.FS, file string) (*PublishedRecord, error) {
-	text, err := bounded.ReadFS(dir, file)
+	text, err := userfile.ReadFS(dir, file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -183,7 +183,7 @@ func Compact(sweep *experiment.SweepRecord, runs fs.FS, flags []string) (*Publis
 			if row.Error != "" || !slices.Equal(row.Settings, s.Settings) {
 				continue
 			}
-			text, err := bounded.ReadFS(runs, row.File)
+			text, err := userfile.ReadFS(runs, row.File)
 			if err != nil {
 				return nil, fmt.Errorf("report: %w", err)
 			}

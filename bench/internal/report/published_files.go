@@ -9,8 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/paxbench/paxbench/internal/base/bounded"
-	"github.com/paxbench/paxbench/internal/base/outfile"
+	"github.com/paxbench/paxbench/internal/userfile"
 )
 
 // WritePublished generates the document file and its plots from the records in dir, and updates the generated
@@ -33,7 +32,7 @@ func WritePublished(dir, file string, pages []string) error {
 		if page == "" {
 			continue
 		}
-		present, err := bounded.ReadFile(page)
+		present, err := userfile.ReadFile(page)
 		if err != nil {
 			return fmt.Errorf("benchmarks: %w", err)
 		}
@@ -41,7 +40,7 @@ func WritePublished(dir, file string, pages []string) error {
 			return fmt.Errorf("%s: %w", page, err)
 		}
 	}
-	old, err := bounded.Files(filepath.Join(dir, PlotsDir), ".svg")
+	old, err := userfile.Files(filepath.Join(dir, PlotsDir), ".svg")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("benchmarks: %w", err)
 	}
@@ -54,7 +53,7 @@ func WritePublished(dir, file string, pages []string) error {
 		return fmt.Errorf("benchmarks: %w", err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		if err := outfile.Write(name, []byte(files[name])); err != nil {
+		if err := userfile.Write(name, []byte(files[name])); err != nil {
 			return err
 		}
 	}

@@ -6,14 +6,14 @@ import (
 	"fmt"
 	"io/fs"
 
-	"github.com/paxbench/paxbench/internal/base/bounded"
+	"github.com/paxbench/paxbench/internal/userfile"
 	"golang.org/x/perf/benchfmt"
 )
 
 // readGoBenchmarks reads the output of "go test -bench". It returns no results if the file does not exist, and the error
 // incomplete if it is malformed or has none.
 func readGoBenchmarks(dir fs.FS, name string, incomplete error) (results []*benchfmt.Result, err error) {
-	text, err := bounded.ReadFS(dir, name)
+	text, err := userfile.ReadFS(dir, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/units"
 	"github.com/paxbench/paxbench/internal/render"
+	"github.com/paxbench/paxbench/internal/units"
 )
 
 // This file generates the method and the settings of the published comparisons, for the page on comparing systems.

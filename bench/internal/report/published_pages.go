@@ -14,8 +14,8 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/rounds"
 	"github.com/paxbench/paxbench/bench/internal/stats"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/units"
 	"github.com/paxbench/paxbench/internal/render"
+	"github.com/paxbench/paxbench/internal/units"
 )
 
 // PlotsDir is the subdirectory of the records' directory that holds the plots for BENCHMARKS.md.

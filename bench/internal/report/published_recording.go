@@ -15,7 +15,7 @@ import (
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/bench/internal/experiment"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/outfile"
+	"github.com/paxbench/paxbench/internal/userfile"
 )
 
 // This file maintains the published figures: it records the experiments that a directory lists, and generates
@@ -125,7 +125,7 @@ func (r *Recording) run(ctx context.Context, lab *experiment.Lab, dir string) (v
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return "", fmt.Errorf("benchmarks: %w", err)
 	}
-	if err := outfile.Write(file, append(text, '\n')); err != nil {
+	if err := userfile.Write(file, append(text, '\n')); err != nil {
 		return "", err
 	}
 	for _, s := range record.Summaries {

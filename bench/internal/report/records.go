@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/experiment"
 	"github.com/paxbench/paxbench/bench/internal/peerstable"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/bounded"
+	"github.com/paxbench/paxbench/internal/userfile"
 )
 
 const (
@@ -118,7 +118,7 @@ const groupsFile = "groups.json"
 
 // ReadGroups reads groups.json from a directory of records. It returns nil if the file does not exist.
 func ReadGroups(dir fs.FS) (*experiment.GroupsRecord, error) {
-	text, err := bounded.ReadFS(dir, groupsFile)
+	text, err := userfile.ReadFS(dir, groupsFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -140,7 +140,7 @@ func ReadGroups(dir fs.FS) (*experiment.GroupsRecord, error) {
 func records(dir fs.FS, prefix string, read func(name string, text []byte) error) error {
 	names, err := fs.Glob(dir, prefix+"*.json")
 	for _, name := range names {
-		text, err := bounded.ReadFS(dir, name)
+		text, err := userfile.ReadFS(dir, name)
 		if err == nil {
 			err = read(name, text)
 		}

@@ -12,9 +12,8 @@ import (
 
 	"github.com/paxbench/paxbench/bench/internal/experiment"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/bounded"
-	"github.com/paxbench/paxbench/internal/base/outfile"
 	"github.com/paxbench/paxbench/internal/render"
+	"github.com/paxbench/paxbench/internal/userfile"
 )
 
 // This file writes the index and the page into the directory of a sweep, and reads such a directory.
@@ -34,8 +33,8 @@ func WriteSweepDir(r *experiment.SweepRecord) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(outfile.Write(filepath.Join(r.Dir, index), record.Bytes()),
-		outfile.Write(filepath.Join(r.Dir, SweepDirPage), page.Bytes()))
+	return errors.Join(userfile.Write(filepath.Join(r.Dir, index), record.Bytes()),
+		userfile.Write(filepath.Join(r.Dir, SweepDirPage), page.Bytes()))
 }
 
 // SweepDirRecords returns paths without the index and the page of a sweep, which a pattern such as results/* also matches. If
@@ -64,7 +63,7 @@ func WithoutRuns(r *experiment.SweepRecord) *experiment.SweepRecord {
 // ReadSweepDir returns the latest sweep in dir with its runs. If there is no index, or the runs have changed since, it arranges
 // all runs in dir by their settings. It calls warn for what it leaves out.
 func ReadSweepDir(dir string, warn func(format string, args ...any)) (*experiment.SweepRecord, error) {
-	files, err := bounded.Files(dir, ".json")
+	files, err := userfile.Files(dir, ".json")
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +101,7 @@ func ReadSweepDir(dir string, warn func(format string, args ...any)) (*experimen
 }
 
 func readIndex(dir string) (*experiment.SweepRecord, error) {
-	text, err := bounded.ReadTextFile(filepath.Join(dir, index))
+	text, err := userfile.ReadTextFile(filepath.Join(dir, index))
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +141,7 @@ func FillRows(r *experiment.SweepRecord, dir string) (missing int) {
 
 // readRuns returns the runs in a file, or nil if it holds an experiment with several configurations.
 func readRuns(file string) ([]*result.Result, error) {
-	text, err := bounded.ReadTextFile(file)
+	text, err := userfile.ReadTextFile(file)
 	if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 // ScenarioMax is the most rounds of faults that a scenario injects.

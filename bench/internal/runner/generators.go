@@ -16,8 +16,8 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/load"
-	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/hidden"
 )
 
 // Program describes how to start a generator process.

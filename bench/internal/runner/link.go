@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/proxy"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 // runOverLinks runs one load. On a shaped network, it also measures the busiest link and the round trip.

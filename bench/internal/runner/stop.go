@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/internal/rounds"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 // These timeouts divide up bench.EndLimit. The remaining time is for stopping the nodes and removing their data.

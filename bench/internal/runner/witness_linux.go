@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/child"
-	"github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/internal/child"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // answerLimit is how long the witness may take to start, and to end.

@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/paxbench/paxbench/internal/base/child"
-	"github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/internal/child"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 func must(t *testing.T, err error) {

@@ -18,7 +18,7 @@ import (
 	"strconv"
 
 	"github.com/paxbench/paxbench/bench/peers/peer"
-	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/units"
 	"golang.org/x/sys/unix"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/paxbench/paxbench/bench/peers/peer"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 // readRound is one ReadIndex. All reads that arrive before it begins share it, as in etcd's server.

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/batching"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 // transport keeps one outgoing connection to each peer. Each message is framed by a 32-bit length. The writer marshals

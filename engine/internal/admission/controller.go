@@ -27,12 +27,12 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/identity"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -83,14 +83,14 @@ type Group interface {
 
 	// Sample calls fn with the replica's recent hashes, unless the state machine hangs. urgent says that a node waits for
 	// the comparison.
-	Sample(urgent bool, fn func([]health.Sample))
+	Sample(urgent bool, fn func([]adminapi.Sample))
 	// Saving records in the log that the slots up to s are chosen.
 	Saving(s wire.Slot)
 
 	// These methods are documented at apply.Hashes, and ExpectHash at apply.Replay.Expect.
 	Divergence() *apply.Divergence
 	SetDivergence(*apply.Divergence)
-	ExpectHash(want health.Sample, inLog bool, file string)
+	ExpectHash(want adminapi.Sample, inLog bool, file string)
 }
 
 // Config holds a node's settings, after its log has been opened. Package engine documents most of them.
@@ -171,7 +171,7 @@ func Open(c Config, host Host) (*Controller, error) {
 	}
 	ic := identity.Config{
 		Node: c.Node, Joining: c.Join, RecoveryQuorum: c.RecoveryQuorum, Descriptor: c.Descriptor, Loading: true,
-		FS: c.FS, File: filepath.Join(c.Dir, recovery.IdentityFile), Home: c.Home, Random: c.Random, Vouched: c.AcceptTornTail,
+		FS: c.FS, File: filepath.Join(c.Dir, datadir.IdentityFile), Home: c.Home, Random: c.Random, Vouched: c.AcceptTornTail,
 		Member: a.isMember, StartRecovery: a.StartRecovery, Cluster: a,
 		CannotRecover: c.CannotRecover,
 	}

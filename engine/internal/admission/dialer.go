@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -29,7 +29,7 @@ func (a *Controller) noteDial(peer wire.NodeID, theirs, own transport.Standing) 
 
 // Dialer returns the member of another cluster that has recently dialed this node, or nil. A node without a cluster UUID
 // remembers it for the whole run, because it proves that a bootstrap would create a second cluster.
-func (a *Controller) Dialer() *health.Dialer {
+func (a *Controller) Dialer() *adminapi.Dialer {
 	d := a.lastDial.Load()
 	uuid, _ := a.UUID()
 	if d == nil || d.uuid == uuid {
@@ -38,5 +38,5 @@ func (a *Controller) Dialer() *health.Dialer {
 	if uuid != 0 && time.Duration(a.host.Now()-d.at) > dialReportedFor {
 		return nil
 	}
-	return &health.Dialer{Node: d.peer, UUID: fmt.Sprintf("%016x", d.uuid)}
+	return &adminapi.Dialer{Node: d.peer, UUID: fmt.Sprintf("%016x", d.uuid)}
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -61,7 +61,7 @@ type fakeGroup struct {
 	proposed        int
 	divergence      *apply.Divergence
 	chosen          wire.Slot
-	expected        health.Sample
+	expected        adminapi.Sample
 }
 
 func (g *fakeGroup) Members() *replica.Members { return &g.members }
@@ -80,7 +80,7 @@ func (g *fakeGroup) Saving(s wire.Slot)                { g.chosen = s }
 func (g *fakeGroup) Divergence() *apply.Divergence     { return g.divergence }
 func (g *fakeGroup) SetDivergence(d *apply.Divergence) { g.divergence = d }
 
-func (g *fakeGroup) ExpectHash(want health.Sample, _ bool, _ string) { g.expected = want }
+func (g *fakeGroup) ExpectHash(want adminapi.Sample, _ bool, _ string) { g.expected = want }
 
 func (g *fakeGroup) NextStamp() apply.Stamp {
 	return apply.Stamp{Levels: g.node.LevelsAbove(identity.Levels{Level: identity.Level, Version: g.version})}
@@ -91,8 +91,8 @@ func (g *fakeGroup) Propose(_ wire.Directive, done func()) {
 	g.endProposal = done
 }
 
-func (g *fakeGroup) Sample(_ bool, fn func([]health.Sample)) {
-	fn([]health.Sample{{Slot: g.applied, Hash: g.hash}})
+func (g *fakeGroup) Sample(_ bool, fn func([]adminapi.Sample)) {
+	fn([]adminapi.Sample{{Slot: g.applied, Hash: g.hash}})
 }
 
 func (g *fakeGroup) Barrier(fn func()) {

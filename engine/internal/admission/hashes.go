@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -20,7 +20,7 @@ type hashes struct {
 	sentAt wire.Slot // the applied slot when Step last sent the samples
 
 	mu      sync.Mutex
-	samples map[wire.NodeID][]health.Sample
+	samples map[wire.NodeID][]adminapi.Sample
 	differs map[wire.NodeID]bool // the replicas that differed from this node's when last compared
 	verdict verdict
 }
@@ -43,7 +43,7 @@ func (a *Controller) exchangeHashes(round int) {
 }
 
 func (a *Controller) sample(g *group, urgent bool) {
-	g.Sample(urgent, func(samples []health.Sample) { a.sendHashes(g, samples) })
+	g.Sample(urgent, func(samples []adminapi.Sample) { a.sendHashes(g, samples) })
 }
 
 // A request for hashes is a single sample of slot 0 with this Hash. v0.9.0 hashes a large typed state only for this value, and
@@ -52,7 +52,7 @@ const askStates = 1
 
 // requestHashes makes all replicas send their samples now.
 func (a *Controller) requestHashes(g *group) {
-	a.broadcastHashes(g, []health.Sample{{Hash: askStates}})
+	a.broadcastHashes(g, []adminapi.Sample{{Hash: askStates}})
 	a.answerRequest(g)
 }
 
@@ -69,14 +69,14 @@ func (a *Controller) receiveHashes(g *group, from wire.NodeID, received []wire.H
 		}
 		return
 	}
-	samples := make([]health.Sample, len(received))
+	samples := make([]adminapi.Sample, len(received))
 	for i, h := range received {
-		samples[i] = health.Sample{Slot: h.Slot, Hash: h.Hash, Results: h.Results}
+		samples[i] = adminapi.Sample{Slot: h.Slot, Hash: h.Hash, Results: h.Results}
 	}
 	a.compareHashes(g, from, samples)
 }
 
-func (a *Controller) sendHashes(g *group, samples []health.Sample) {
+func (a *Controller) sendHashes(g *group, samples []adminapi.Sample) {
 	if len(samples) == 0 {
 		return
 	}
@@ -86,7 +86,7 @@ func (a *Controller) sendHashes(g *group, samples []health.Sample) {
 	a.compareHashes(g, a.c.Node, samples) // last, because it may stop the node
 }
 
-func (a *Controller) broadcastHashes(g *group, samples []health.Sample) {
+func (a *Controller) broadcastHashes(g *group, samples []adminapi.Sample) {
 	var data []byte
 	for _, x := range samples {
 		data = wire.AppendHashes(data, []wire.Hash{{Slot: x.Slot, Hash: x.Hash, Results: x.Results}})
@@ -99,11 +99,11 @@ func (a *Controller) broadcastHashes(g *group, samples []health.Sample) {
 }
 
 // compareHashes records the samples of a node, and compares this node's samples with each peer's.
-func (a *Controller) compareHashes(g *group, from wire.NodeID, samples []health.Sample) {
+func (a *Controller) compareHashes(g *group, from wire.NodeID, samples []adminapi.Sample) {
 	h := &g.hashes
 	h.mu.Lock()
 	if h.samples == nil {
-		h.samples = map[wire.NodeID][]health.Sample{}
+		h.samples = map[wire.NodeID][]adminapi.Sample{}
 		h.differs = map[wire.NodeID]bool{}
 	}
 	h.samples[from] = samples
@@ -113,7 +113,7 @@ func (a *Controller) compareHashes(g *group, from wire.NodeID, samples []health.
 	maps.DeleteFunc(h.differs, func(id wire.NodeID, _ bool) bool { return !members.Hears(id) })
 	var differs wire.Slot
 	for _, id := range members.Senders {
-		switch slot, differ := health.Differ(own, h.samples[id]); {
+		switch slot, differ := adminapi.Differ(own, h.samples[id]); {
 		case differ && !h.differs[id]:
 			h.differs[id] = true
 			a.c.Log.Error("the state or the results of a peer differ from this node's: run 'paxbench status'",
@@ -160,7 +160,7 @@ func (h *hashes) tally(node wire.NodeID, peers []wire.NodeID, since wire.Slot) (
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, id := range peers {
-		switch slot, differ := health.Differ(h.samples[node], h.samples[id]); {
+		switch slot, differ := adminapi.Differ(h.samples[node], h.samples[id]); {
 		case slot < since:
 		case differ:
 			different++

@@ -4,11 +4,11 @@ import (
 	"fmt"
 
 	"github.com/paxbench/paxbench/engine/internal/identity"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/adminapi"
 )
 
 // BuildReport describes the check of a typed state machine's build.
-func (a *Controller) BuildReport() (r health.Build) {
+func (a *Controller) BuildReport() (r adminapi.Build) {
 	if a.build.digest == "" {
 		return r
 	}

@@ -7,9 +7,9 @@ import (
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/apply"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/units"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -19,8 +19,8 @@ import (
 
 // verdict is a group's state for that rule.
 type verdict struct {
-	agreed    wire.Slot     // the last slot at which a majority had this replica's hash in this run
-	confirmed health.Sample // the last such hash that a replay must reach
+	agreed    wire.Slot       // the last slot at which a majority had this replica's hash in this run
+	confirmed adminapi.Sample // the last such hash that a replay must reach
 	outvoted  bool
 
 	// These describe a divergence that no majority has decided yet.
@@ -33,7 +33,7 @@ const divergenceInterval = 50 * time.Millisecond
 
 // majority is a majority of a group's voters that had one hash at one slot.
 type majority struct {
-	health.Sample
+	adminapi.Sample
 	nodes []wire.NodeID
 }
 
@@ -47,12 +47,12 @@ func (a *Controller) votersWithState(g *group) (voters []wire.NodeID) {
 }
 
 // lastMajority returns the latest of a node's samples that can be compared with a majority. ok is false if there is none.
-func (h *hashes) lastMajority(node wire.NodeID, voters []wire.NodeID) (own health.Sample, m majority, ok bool) {
+func (h *hashes) lastMajority(node wire.NodeID, voters []wire.NodeID) (own adminapi.Sample, m majority, ok bool) {
 	for _, x := range slices.Backward(h.samples[node]) {
-		own, _ = health.At(h.samples[node], x.Slot)
+		own, _ = adminapi.At(h.samples[node], x.Slot)
 		sides := map[uint64][]wire.NodeID{}
 		for _, id := range voters {
-			y, sampled := health.At(h.samples[id], x.Slot)
+			y, sampled := adminapi.At(h.samples[id], x.Slot)
 			if !sampled || y.Results != own.Results {
 				continue
 			}
@@ -92,7 +92,7 @@ func (a *Controller) judge(g *group, voters []wire.NodeID, differs wire.Slot) *m
 }
 
 // agree notes that a majority has had this replica's hash.
-func (a *Controller) agree(g *group, own health.Sample) {
+func (a *Controller) agree(g *group, own adminapi.Sample) {
 	v := &g.hashes.verdict
 	v.agreed = own.Slot
 	if own.Slot > v.confirmed.Slot && !a.mayRefuseBuild(g) {

@@ -6,16 +6,16 @@ import (
 
 	"go.uber.org/atomic"
 
-	"github.com/paxbench/paxbench/engine/internal/recovery"
-	"github.com/paxbench/paxbench/engine/internal/transient"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
+	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/fileutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // savesPerRound limits how often the file is synced in one round of hashes, because the groups are confirmed one by one.
 const savesPerRound = 2
 
-// verdictFile is the node's state for recovery.ConfirmedFile.
+// verdictFile is the node's state for datadir.ConfirmedFile.
 type verdictFile struct {
 	outdated atomic.Bool
 	urgent   atomic.Bool // a divergence has begun since the last attempt to write it
@@ -30,8 +30,8 @@ type verdictFile struct {
 // LoadVerdicts resumes the divergences of the last run, and tells each group which hash its replay must reach. chosen holds
 // the slots up to which the groups' logs are known to be chosen.
 func (a *Controller) LoadVerdicts(chosen []wire.Slot) error {
-	all, err := recovery.ReadConfirmed(a.c.FS, a.c.Dir)
-	if transient.Inaccessible(err) {
+	all, err := datadir.ReadConfirmed(a.c.FS, a.c.Dir)
+	if fileutil.Inaccessible(err) {
 		return fmt.Errorf("engine: %w", err)
 	} else if err != nil {
 		a.c.Log.Warn("only the peers can check this start's replay", "err", err)
@@ -45,9 +45,9 @@ func (a *Controller) LoadVerdicts(chosen []wire.Slot) error {
 			continue
 		}
 		g := a.groups[c.Group-1]
-		want := health.Sample{Slot: c.Slot, Hash: c.Hash, Results: c.Results, Log: c.Log}
+		want := adminapi.Sample{Slot: c.Slot, Hash: c.Hash, Results: c.Results, Log: c.Log}
 		inLog := c.Slot <= chosen[c.Group-1] // not after a rejoin, or after a power loss with relaxed fsync
-		g.ExpectHash(want, inLog, filepath.Join(a.c.Dir, recovery.ConfirmedFile))
+		g.ExpectHash(want, inLog, filepath.Join(a.c.Dir, datadir.ConfirmedFile))
 		if inLog {
 			g.hashes.verdict.confirmed = want
 		}
@@ -92,19 +92,19 @@ func (a *Controller) writeVerdicts() {
 	if f.closed || !f.outdated.Swap(false) {
 		return
 	}
-	var all []recovery.Confirmed
+	var all []datadir.Confirmed
 	for _, g := range a.groups {
 		g.hashes.mu.Lock()
 		x := g.hashes.verdict.confirmed
 		diverged := g.hashes.verdict.diverged
 		g.hashes.mu.Unlock()
 		if x.Slot != 0 || diverged != 0 {
-			all = append(all, recovery.Confirmed{
+			all = append(all, datadir.Confirmed{
 				Group: g.id, Slot: x.Slot, Hash: x.Hash, Results: x.Results, Log: x.Log, Diverged: diverged,
 			})
 		}
 	}
-	err := recovery.WriteConfirmed(a.c.FS, a.c.Dir, all)
+	err := datadir.WriteConfirmed(a.c.FS, a.c.Dir, all)
 	if err != nil {
 		f.outdated.Store(true)
 	}

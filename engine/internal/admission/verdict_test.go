@@ -4,17 +4,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // report delivers the samples of a node of group 1. Each letter is its state at the next slot, and "-" was not sampled.
 func (f *fixture) report(node wire.NodeID, states string) {
-	var samples []health.Sample
+	var samples []adminapi.Sample
 	for i, state := range []byte(states) {
 		if state != '-' {
-			samples = append(samples, health.Sample{Slot: wire.Slot(i + 1), Hash: uint64(state)})
+			samples = append(samples, adminapi.Sample{Slot: wire.Slot(i + 1), Hash: uint64(state)})
 		}
 	}
 	f.compareHashes(f.groups[0], node, samples)
@@ -113,7 +113,7 @@ func TestDivergenceLastsUntilMajorityAgrees(t *testing.T) {
 	f.report(1, "b") // edited builds may agree before the confirmed slot
 	f.report(2, "b")
 	f = f.restart(2)
-	if want := (health.Sample{Slot: 2, Hash: 'a'}); f.g.expected != want {
+	if want := (adminapi.Sample{Slot: 2, Hash: 'a'}); f.g.expected != want {
 		t.Errorf("the replay must reach %+v, want %+v", f.g.expected, want)
 	}
 }
@@ -124,7 +124,7 @@ func TestConfirmationBeyondTheLog(t *testing.T) {
 	f.report(1, "aaa")
 	f = f.restart(1)
 	f.report(1, "ab")
-	if f = f.restart(f.g.chosen); f.g.expected != (health.Sample{Slot: 2, Hash: 'b'}) {
+	if f = f.restart(f.g.chosen); f.g.expected != (adminapi.Sample{Slot: 2, Hash: 'b'}) {
 		t.Errorf("the replay must reach %+v", f.g.expected)
 	}
 }

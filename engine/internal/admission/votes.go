@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/paxbench/paxbench/internal/base/doubt"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -22,9 +22,9 @@ const (
 )
 
 // StateOf returns the state of a node that starts with verdict v.
-func StateOf(v doubt.Verdict) State {
+func StateOf(v remedy.Verdict) State {
 	switch {
-	case v == doubt.Intact:
+	case v == remedy.Intact:
 		return Intact
 	case v.BestEffort():
 		return TornTail

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/base/doubt"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -91,8 +91,8 @@ func TestStaleRecoveryKeepsLoss(t *testing.T) {
 // TestWhatPeersSeeOfAVerdict checks that a node tells its peers only of the doubts that make it wait for a recovery quorum
 // or an operator. They do not check such a node for a rollback.
 func TestWhatPeersSeeOfAVerdict(t *testing.T) {
-	for verdict, want := range map[doubt.Verdict]State{
-		doubt.Intact: Intact, doubt.Vouched: VotesLost, doubt.Unfinished: TornTail, doubt.Copied: TornTail, doubt.Lost: VotesLost,
+	for verdict, want := range map[remedy.Verdict]State{
+		remedy.Intact: Intact, remedy.Vouched: VotesLost, remedy.UnfinishedWrite: TornTail, remedy.Copied: TornTail, remedy.Lost: VotesLost,
 	} {
 		f := newFixture(t, 3, Config{RunID: 1})
 		f.Loaded(StateOf(verdict))

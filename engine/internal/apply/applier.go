@@ -12,8 +12,6 @@ import (
 
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/engine/internal/aligned"
-	"github.com/paxbench/paxbench/engine/internal/level"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/results"
 	"github.com/paxbench/paxbench/engine/internal/session"
@@ -21,9 +19,11 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/base/budget"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/aligned"
+	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/internal/feature"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -105,9 +105,9 @@ type Config struct {
 	Version    int // the highest version of the state machine that this build supports
 	VersionMin int // the lowest one
 	// LevelsAbove returns the levels that the log may hold, or zero if the argument covers them.
-	LevelsAbove func(level.Levels) level.Levels
-	Stored      func() level.Levels // the levels below which the node cannot be rolled back
-	SetUpkeep   func(upkeep.Job)    // is called when an upkeep.Machine starts or ceases to have a job
+	LevelsAbove func(feature.Levels) feature.Levels
+	Stored      func() feature.Levels // the levels below which the node cannot be rolled back
+	SetUpkeep   func(upkeep.Job)      // is called when an upkeep.Machine starts or ceases to have a job
 
 	Upgrade Upgrade // only for an upkeep.Typed
 
@@ -116,7 +116,7 @@ type Config struct {
 
 	// Timed gets the time that a batch's commands spent in each stage, if this replica proposed it.
 	Timed    func(commands, batch, quorum, apply int64)
-	Observer health.Observer
+	Observer adminapi.Observer
 }
 
 // Counters holds an applier's event counts.

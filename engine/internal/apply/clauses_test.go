@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/results"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -85,7 +85,7 @@ func TestFailedStoreIsLeftAlone(t *testing.T) {
 		"close":   func(s *lazyStore) { _ = s.a.CloseStore(true) },
 		"barrier": func(s *lazyStore) { s.a.store.commitUpTo(2) },
 		"retry":   func(s *lazyStore) { s.a.store.commitIfDue(true) },
-		"digest":  func(s *lazyStore) { s.a.Digests.digest(make(chan health.Digest, 1)) },
+		"digest":  func(s *lazyStore) { s.a.Digests.digest(make(chan adminapi.Digest, 1)) },
 		"scrub":   func(s *lazyStore) { s.a.Scrubber.Scrub(func() error { return errInjected }, false); s.step() },
 		"slot":    func(s *lazyStore) { s.apply(3) },
 	} {
@@ -175,7 +175,7 @@ func (hashedMachine) StateHash() uint64 { return 1 }
 // to have diverged.
 func TestDigestIsOfItsSlot(t *testing.T) {
 	for _, c := range []struct{ onDisk, lags bool }{{false, false}, {true, false}, {true, true}} {
-		s, done := openFaultyStore(t, t.TempDir()), make(chan health.Digest, 1)
+		s, done := openFaultyStore(t, t.TempDir()), make(chan adminapi.Digest, 1)
 		if c.lags {
 			s.createErr = errInjected
 		}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -22,7 +22,7 @@ type digestRequest struct {
 	slot   wire.Slot
 	seen   wire.Slot // the applied slot when giveUp was set
 	giveUp int64     // a Host.Now time
-	done   chan<- health.Digest
+	done   chan<- adminapi.Digest
 }
 
 // digestWait is how long a digestRequest waits for its slot while none is applied, in nanoseconds.
@@ -31,8 +31,8 @@ const digestWait = 1e9
 // Digest asks the applier to hash its state once it has applied exactly the given slot. The channel receives one
 // result, which has another slot if the applier is past that one, or stops short of it. The caller must keep
 // calling ExpireDigests while it waits.
-func (ds *Digests) Digest(slot wire.Slot) <-chan health.Digest {
-	done := make(chan health.Digest, 1)
+func (ds *Digests) Digest(slot wire.Slot) <-chan adminapi.Digest {
+	done := make(chan adminapi.Digest, 1)
 	ds.a.put(item{kind: itemDigest, digest: &digestRequest{slot: slot, done: done}})
 	return done
 }
@@ -52,7 +52,7 @@ func (ds *Digests) serve() {
 		case q.slot == ds.a.applied:
 			ds.digest(q.done)
 		case q.slot < ds.a.applied || ds.a.host.Now() > q.giveUp:
-			q.done <- health.Digest{Slot: ds.a.applied}
+			q.done <- adminapi.Digest{Slot: ds.a.applied}
 		default:
 			waiting = append(waiting, q)
 		}
@@ -61,8 +61,8 @@ func (ds *Digests) serve() {
 }
 
 // digest hashes the current state in the background. The result has no content if a snapshot cannot be taken now.
-func (ds *Digests) digest(done chan<- health.Digest) {
-	d := health.Digest{Slot: ds.a.applied}
+func (ds *Digests) digest(done chan<- adminapi.Digest) {
+	d := adminapi.Digest{Slot: ds.a.applied}
 	// A benchmark's audit also compares the snapshots, for the parts that the hash leaves out.
 	if ds.a.Typed.HasSchema() && (ds.a.c.Observer == nil || !ds.a.Typed.sm.Partial()) {
 		ds.digestTyped(done)
@@ -107,8 +107,8 @@ func (ds *Digests) digest(done chan<- health.Digest) {
 }
 
 // digestTyped is digest for a typed state.
-func (ds *Digests) digestTyped(done chan<- health.Digest) {
-	d := health.Digest{Slot: ds.a.applied}
+func (ds *Digests) digestTyped(done chan<- adminapi.Digest) {
+	d := adminapi.Digest{Slot: ds.a.applied}
 	if o := ds.a.c.Observer; o != nil {
 		d.Results = fmt.Sprintf("%016x", o.Results())
 	}

@@ -4,13 +4,13 @@ import (
 	"go.uber.org/atomic"
 
 	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/adminapi"
 )
 
 // Hashes samples an applier's state, so that replicas can be compared.
 type Hashes struct {
 	a          *Applier
-	sampler    health.Sampler
+	sampler    adminapi.Sampler
 	sampling   atomic.Bool // a request of ReadSamples is pending
 	divergence atomic.Pointer[Divergence]
 }
@@ -30,7 +30,7 @@ func (hs *Hashes) sampleHash() {
 
 // Samples passes fn the hashes with which the replicas are compared, and starts recording later ones. urgent says that an
 // operator or a node waits for the comparison. Call it only from a ReadState callback that has received a state.
-func (hs *Hashes) Samples(urgent bool, fn func([]health.Sample)) {
+func (hs *Hashes) Samples(urgent bool, fn func([]adminapi.Sample)) {
 	hs.a.Typed.noteDrop(true)
 	if hs.a.Typed.HasSchema() {
 		hs.a.Typed.hashes.stateSamples(urgent, fn)
@@ -44,13 +44,13 @@ func (hs *Hashes) Large() bool { return hs.a.Typed.HasSchema() && hs.a.Typed.sm.
 
 // dropSamples drops the samples from before a reset of the results' hash, which would still differ from the peers'.
 func (hs *Hashes) dropSamples() {
-	hs.sampler = health.Sampler{}
+	hs.sampler = adminapi.Sampler{}
 	if h := hs.a.Typed.hashes; h != nil {
-		h.inTurn(func() { h.samples = health.Sampler{} })
+		h.inTurn(func() { h.samples = adminapi.Sampler{} })
 	}
 }
 
-func (hs *Hashes) plainSamples() []health.Sample {
+func (hs *Hashes) plainSamples() []adminapi.Sample {
 	x, ok := hs.sample()
 	if !ok {
 		return nil
@@ -62,11 +62,11 @@ func (hs *Hashes) plainSamples() []health.Sample {
 
 // ReadSamples calls Samples once the applier has worked through its queue. It does nothing while an
 // earlier call is pending, so that requests do not pile up behind a state machine that hangs.
-func (hs *Hashes) ReadSamples(urgent bool, fn func([]health.Sample)) {
+func (hs *Hashes) ReadSamples(urgent bool, fn func([]adminapi.Sample)) {
 	if hs.sampling.Swap(true) {
 		return
 	}
-	done := func(samples []health.Sample) {
+	done := func(samples []adminapi.Sample) {
 		hs.sampling.Store(false)
 		fn(samples)
 	}
@@ -82,8 +82,8 @@ func (hs *Hashes) ReadSamples(urgent bool, fn func([]health.Sample)) {
 }
 
 // sample returns the hash of a Hasher, or else the hash of the results.
-func (hs *Hashes) sample() (x health.Sample, ok bool) {
-	x = health.Sample{Slot: hs.a.applied, Hash: hs.a.sessions.Results, Log: hs.a.checksum}
+func (hs *Hashes) sample() (x adminapi.Sample, ok bool) {
+	x = adminapi.Sample{Slot: hs.a.applied, Hash: hs.a.sessions.Results, Log: hs.a.checksum}
 	if !hs.a.Hasher() {
 		return x, x.Hash != 0
 	}

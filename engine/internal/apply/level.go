@@ -5,9 +5,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/engine/internal/level"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -16,7 +15,7 @@ func (a *Applier) Version() int { return int(a.shared.version.Load()) }
 
 // Stamp is what a leader must put in front of its next batch. It is zero if the state machine needs nothing.
 type Stamp struct {
-	level.Levels
+	feature.Levels
 	Schema []byte // the schema of that version, or nil
 
 	early  bool // the version is about to rise
@@ -43,7 +42,7 @@ func (a *Applier) NextStamp() Stamp {
 	if version := a.Version(); s.Version <= version && version < a.c.Version {
 		s.early = a.c.Upgrade.HoldsCommands()
 		if a.Typed.HasSchema() && a.c.Upgrade.RunsWithoutOldBuild(a.Typed.drops.withoutOldBuild.Load()) && !a.Typed.Unconfirmed() {
-			s.Levels = level.Levels{Level: feature.Schemas, Version: version}
+			s.Levels = feature.Levels{Level: feature.Schemas, Version: version}
 			s.marked = true
 		}
 	}
@@ -63,8 +62,8 @@ func (a *Applier) NextStamp() Stamp {
 }
 
 // missingLevels returns the levels that the log may hold, or zero if the state machine has all that it needs.
-func (a *Applier) missingLevels() level.Levels {
-	have := level.Levels{Level: feature.Highest, Version: a.Version()}
+func (a *Applier) missingLevels() feature.Levels {
+	have := feature.Levels{Level: feature.Highest, Version: a.Version()}
 	if a.kept != nil {
 		have.Level = int(a.shared.level.Load())
 	}
@@ -74,15 +73,15 @@ func (a *Applier) missingLevels() level.Levels {
 	if a.Typed.sm != nil && !a.Typed.HasSchema() {
 		have.Level = min(have.Level, feature.Schemas-1)
 	}
-	if have == (level.Levels{Level: feature.Highest, Version: a.c.Version}) {
-		return level.Levels{}
+	if have == (feature.Levels{Level: feature.Highest, Version: a.c.Version}) {
+		return feature.Levels{}
 	}
 	return a.c.LevelsAbove(have)
 }
 
 // AwaitsVersion reports whether a batch with a stamp of the given levels could have a version that this build has retired. The
 // leader of a new cluster must not propose it, because no node could ever execute it.
-func (a *Applier) AwaitsVersion(missing level.Levels) bool {
+func (a *Applier) AwaitsVersion(missing feature.Levels) bool {
 	return a.Version() < a.c.VersionMin && (missing.Level == 0 || missing.Version < a.c.VersionMin)
 }
 
@@ -95,14 +94,14 @@ func (a *Applier) applyLevels(blk wire.Block) {
 		a.Hashes.dropSamples()
 	}
 	schema := blk.Bytes()[wire.BlockHeaderSize:]
-	if err := a.reach(level.Levels{Level: int(blk.Level()), Version: blk.Version()}, schema); err != nil {
+	if err := a.reach(feature.Levels{Level: int(blk.Level()), Version: blk.Version()}, schema); err != nil {
 		a.stopOn(fmt.Errorf("engine: slot %d: %w", a.run.slot, err))
 	}
 }
 
 // reach migrates the state to the version of l, or returns an error if this build does not support l. The handshake usually
 // keeps too old a build away, but a transport may have none. schema is empty unless the directive has one.
-func (a *Applier) reach(l level.Levels, schema []byte) error {
+func (a *Applier) reach(l feature.Levels, schema []byte) error {
 	from := a.Version()
 	if err := CheckSupported(l, a.c.Version); err != nil {
 		return err
@@ -155,8 +154,8 @@ func (a *Applier) setTime() bool {
 func initial(version int, commands uint64) bool { return version == 0 && commands == 0 }
 
 // CheckSupported returns an error if l is too new for a build with the given highest version.
-func CheckSupported(l level.Levels, highest int) error {
-	return level.Levels{Level: feature.Highest, Version: highest}.Check(l)
+func CheckSupported(l feature.Levels, highest int) error {
+	return feature.Levels{Level: feature.Highest, Version: highest}.Check(l)
 }
 
 // CheckRetired returns an error if a state of the given version, after so many commands, is too old for a build with the

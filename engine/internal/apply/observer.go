@@ -3,7 +3,7 @@ package apply
 import (
 	"bytes"
 
-	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/adminapi"
 )
 
 // observed returns the observer's section of a snapshot, which is empty without an observer.
@@ -19,5 +19,5 @@ func (a *Applier) forObserver(req []byte) ([]byte, bool) {
 	if a.c.Observer == nil {
 		return nil, false
 	}
-	return bytes.CutPrefix(req, []byte(health.ObserverPrefix))
+	return bytes.CutPrefix(req, []byte(adminapi.ObserverPrefix))
 }

@@ -5,7 +5,7 @@ import (
 
 	"go.uber.org/atomic"
 
-	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/adminapi"
 )
 
 // Replay checks that the log leads to the last hash that was confirmed in an earlier run. If all nodes restart with an edited
@@ -14,13 +14,13 @@ type Replay struct {
 	Passed atomic.Bool // the hashes were compared, and equal; the simulator counts that
 
 	a     *Applier
-	want  health.Sample // its slot is 0 if there is nothing to check
-	inLog bool          // the node's own log leads to that slot
-	file  string        // holds want
+	want  adminapi.Sample // its slot is 0 if there is nothing to check
+	inLog bool            // the node's own log leads to that slot
+	file  string          // holds want
 }
 
 // Expect sets the confirmed hash, and the file that an operator can remove to skip the check. Call it before the first Step.
-func (r *Replay) Expect(want health.Sample, inLog bool, file string) {
+func (r *Replay) Expect(want adminapi.Sample, inLog bool, file string) {
 	r.want = want
 	r.inLog = inLog
 	r.file = file
@@ -52,7 +52,7 @@ func (r *Replay) check() error {
 }
 
 // sample hashes the present state as the samples for the peers do, but waits for the result.
-func (r *Replay) sample() (health.Sample, bool) {
+func (r *Replay) sample() (adminapi.Sample, bool) {
 	a := r.a
 	if !a.Typed.HasSchema() {
 		x, ok := a.Hashes.sample()
@@ -60,5 +60,5 @@ func (r *Replay) sample() (health.Sample, bool) {
 		return x, ok
 	}
 	hash, err := a.Typed.hashes.presentHash()()
-	return health.Sample{Hash: hash.Sum}, err == nil
+	return adminapi.Sample{Hash: hash.Sum}, err == nil
 }

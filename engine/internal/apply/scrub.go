@@ -7,9 +7,9 @@ import (
 	"go.uber.org/atomic"
 
 	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/engine/internal/aligned"
-	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/internal/aligned"
+	"github.com/paxbench/paxbench/internal/fileutil"
 )
 
 // Scrubber checks an applier's DiskStateMachine, and saves its state if its files are lost.
@@ -40,7 +40,7 @@ func (sc *Scrubber) scrub(missing func() error, verify bool) {
 		if gone := missing(); err == nil {
 			err = gone
 		}
-		if transient.Of(err) != transient.None {
+		if fileutil.ShortageOf(err) != fileutil.NoShortage {
 			return
 		}
 		if err == nil {
@@ -88,7 +88,7 @@ func (sc *Scrubber) scrubPart() {
 		if s, ok := sc.a.sm.(upkeep.Scrubbed); ok {
 			s.SaveScrub(next)
 		}
-	} else if _, gone := sc.check(nil); gone == nil && transient.Of(err) == transient.None { // else the next call rescues
+	} else if _, gone := sc.check(nil); gone == nil && fileutil.ShortageOf(err) == fileutil.NoShortage { // else the next call rescues
 		if !errors.Is(err, api.ErrStoreFailed) {
 			err = fmt.Errorf("%w: %w", api.ErrStoreFailed, err)
 		}

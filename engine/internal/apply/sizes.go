@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/internal/aligned"
 )
 
 // Sizes publishes how large an applier's state is, and how far it may grow.

@@ -8,14 +8,14 @@ import (
 	"go.uber.org/atomic"
 
 	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/engine/internal/level"
 	"github.com/paxbench/paxbench/engine/internal/session"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/internal/feature"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // Snapshot asks the applier to take a snapshot, even if none is due.
@@ -201,7 +201,7 @@ func (a *Applier) decode(f *snapshot.File, state func(io.Reader) error) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", f.Path, err)
 	}
-	if err := CheckSupported(level.Levels{Version: version}, a.c.Version); err != nil {
+	if err := CheckSupported(feature.Levels{Version: version}, a.c.Version); err != nil {
 		return fmt.Errorf("%s: %w: %w", f.Path, ErrSnapshotVersion, err)
 	}
 	sessions, err := session.Decode(src, a.c.Sessions)

@@ -7,13 +7,13 @@ import (
 	"go.uber.org/atomic"
 
 	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// A typed state is costly to hash, so its replicas cannot sample it at as many slots as health.Sampler picks.
+// A typed state is costly to hash, so its replicas cannot sample it at as many slots as adminapi.Sampler picks.
 // They pick common slots by the replicated time instead: the first slot of each period. After a request of 'status', the
 // period is a few times the cost of a hash. It then grows with each sample.
 const (
@@ -41,7 +41,7 @@ type stateHashes struct {
 	tail     chan struct{}                    // closed when the last function given to inTurn has returned
 
 	// The functions given to inTurn write these.
-	samples health.Sampler
+	samples adminapi.Sampler
 	clones  atomic.Int32  // the states that wait to be hashed
 	bytes   aligned.Int64 // of the last hash
 	cost    aligned.Int64 // of the last hash, in nanoseconds
@@ -141,7 +141,7 @@ func (h *stateHashes) sampleState(factor int64) {
 	if (soon || busy) && !h.hashed() {
 		return
 	}
-	x := health.Sample{Slot: h.a.applied, Log: h.a.checksum}
+	x := adminapi.Sample{Slot: h.a.applied, Log: h.a.checksum}
 	h.hashState(func(hash upkeep.StateHash, err error) {
 		if err == nil {
 			x.Hash = hash.Sum
@@ -166,7 +166,7 @@ func (h *stateHashes) sampleStateIfDue() {
 }
 
 // stateSamples is Samples for a typed state. urgent says that an operator waits for a comparison.
-func (h *stateHashes) stateSamples(urgent bool, fn func([]health.Sample)) {
+func (h *stateHashes) stateSamples(urgent bool, fn func([]adminapi.Sample)) {
 	switch {
 	case h.askedAt == h.a.applied: // the group is idle, so no period will end
 		h.sampleState(0)

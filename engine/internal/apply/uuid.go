@@ -2,8 +2,8 @@ package apply
 
 import (
 	"github.com/paxbench/paxbench/engine/internal/session"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // UUID is the cluster UUID according to a group's log, as of the applied slot. It is part of the replicated

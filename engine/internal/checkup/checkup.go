@@ -11,14 +11,14 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/apply"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/duty"
 	"github.com/paxbench/paxbench/engine/internal/identity"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/base/budget"
-	"github.com/paxbench/paxbench/internal/base/doubt"
+	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -27,10 +27,10 @@ type Checkup struct {
 	Node        *duty.Node
 	TCP         *transport.TCP // nil with another transport, and Report must not be called then
 	Admission   *admission.Controller
-	Repairs     *recovery.Repairs
+	Repairs     *datadir.Repairs
 	Budget      *budget.Budget
 	StoreMemory *upkeep.StoreMemory
-	Command     *health.Command
+	Command     *adminapi.Command
 }
 
 // linkCheckTimeout is how long a health report waits for a peer to answer on a new connection.
@@ -38,24 +38,24 @@ const linkCheckTimeout = time.Second
 
 // Report checks the node's links and samples its state hashes. It takes about a second if a peer or a state machine
 // hangs.
-func (c *Checkup) Report() *health.Report {
+func (c *Checkup) Report() *adminapi.Report {
 	peers := c.Node.Peers()
-	r := &health.Report{Run: c.TCP.Life(), Waits: c.Admission.Waits(), Links: make([]health.Link, len(peers)),
-		Groups: make([]health.Group, len(c.Node.Groups)), Store: c.storeReport(), Memory: c.Memory()}
+	r := &adminapi.Report{Run: c.TCP.Life(), Waits: c.Admission.Waits(), Links: make([]adminapi.Link, len(peers)),
+		Groups: make([]adminapi.Group, len(c.Node.Groups)), Store: c.storeReport(), Memory: c.Memory()}
 	ctx, cancel := c.Node.Within(linkCheckTimeout)
 	defer cancel()
 	var wait sync.WaitGroup
 	for i, id := range peers {
 		wait.Go(func() {
 			s := c.TCP.CheckLink(ctx, id)
-			r.Links[i] = health.Link{Peer: id, Addr: s.Addr, Reason: s.Reason, Inbound: s.Inbound, Absent: health.IsAbsent(s.Err)}
+			r.Links[i] = adminapi.Link{Peer: id, Addr: s.Addr, Reason: s.Reason, Inbound: s.Inbound, Absent: adminapi.IsAbsent(s.Err)}
 			if s.Err != nil {
 				r.Links[i].Error = strings.ReplaceAll(s.Err.Error(), "transport: ", "")
 			}
 		})
 	}
-	verdict := doubt.Intact
-	states := make([]<-chan health.Group, len(c.Node.Groups))
+	verdict := remedy.Intact
+	states := make([]<-chan adminapi.Group, len(c.Node.Groups))
 	for i, g := range c.Node.Groups {
 		of := &r.Groups[i]
 		p := g.Loop.Members()
@@ -113,18 +113,18 @@ const hashTimeout = time.Second
 
 // sample asks for a group's hashes. The channel gets a description of the state machine, then one with the samples if there
 // will be any, and is closed.
-func (c *Checkup) sample(g *duty.Group) <-chan health.Group {
-	states := make(chan health.Group, 2)
+func (c *Checkup) sample(g *duty.Group) <-chan adminapi.Group {
+	states := make(chan adminapi.Group, 2)
 	g.Applier.Status.ReadState(func(st *apply.State, busy string) {
 		if st == nil || c.Node.IsAuxiliary() {
-			states <- health.Group{Busy: busy}
+			states <- adminapi.Group{Busy: busy}
 			close(states)
 			return
 		}
 		large := g.Applier.Hashes.Large()
-		states <- health.Group{Large: large}
-		g.Applier.Hashes.Samples(true, func(samples []health.Sample) {
-			states <- health.Group{Large: large, Samples: samples}
+		states <- adminapi.Group{Large: large}
+		g.Applier.Hashes.Samples(true, func(samples []adminapi.Sample) {
+			states <- adminapi.Group{Large: large, Samples: samples}
 			close(states)
 		})
 	})
@@ -132,7 +132,7 @@ func (c *Checkup) sample(g *duty.Group) <-chan health.Group {
 }
 
 // awaitSamples returns the last value from a channel of sample. It gives up on the hash of a large state when ctx ends.
-func awaitSamples(ctx context.Context, states <-chan health.Group) health.Group {
+func awaitSamples(ctx context.Context, states <-chan adminapi.Group) adminapi.Group {
 	s := <-states
 	var timeout <-chan struct{}
 	if s.Large && len(states) == 0 {
@@ -150,7 +150,7 @@ func awaitSamples(ctx context.Context, states <-chan health.Group) health.Group 
 
 // addQuorums adds the group's configurations, and the result of a removal that is not chosen yet. An addition that is not
 // chosen yet needs no entry: it waits for its node, which then supplies the one more vote that a quorum may need.
-func (c *Checkup) addQuorums(g *duty.Group, all *health.Quorums) {
+func (c *Checkup) addQuorums(g *duty.Group, all *adminapi.Quorums) {
 	add := func(m *wire.Membership, without wire.NodeID) {
 		var voters []wire.NodeID
 		for _, member := range m.Members {
@@ -159,7 +159,7 @@ func (c *Checkup) addQuorums(g *duty.Group, all *health.Quorums) {
 			}
 		}
 		q := c.Node.Quorums.Of(len(voters))
-		all.Add(health.Quorum{Voters: voters, Needed: max(q.Prepare, q.Accept)})
+		all.Add(adminapi.Quorum{Voters: voters, Needed: max(q.Prepare, q.Accept)})
 	}
 	members := g.Loop.Members()
 	for i := range members.Configs {
@@ -171,18 +171,18 @@ func (c *Checkup) addQuorums(g *duty.Group, all *health.Quorums) {
 }
 
 // Lags returns how far each peer is behind in the groups that this node leads.
-func (c *Checkup) Lags() map[wire.NodeID]health.Lag {
-	lags := make(map[wire.NodeID]health.Lag)
+func (c *Checkup) Lags() map[wire.NodeID]adminapi.Lag {
+	lags := make(map[wire.NodeID]adminapi.Lag)
 	for _, g := range c.Node.Groups {
 		for _, l := range g.Loop.Lags() {
-			lags[l.Node] = lags[l.Node].Max(health.Lag{Slots: l.Slots, Seconds: float64(l.Ticks) * c.Node.Tick.Seconds()})
+			lags[l.Node] = lags[l.Node].Max(adminapi.Lag{Slots: l.Slots, Seconds: float64(l.Ticks) * c.Node.Tick.Seconds()})
 		}
 	}
 	return lags
 }
 
 // storeReport returns the size of the node's states.
-func (c *Checkup) storeReport() (r health.Store) {
+func (c *Checkup) storeReport() (r adminapi.Store) {
 	for _, g := range c.Node.Groups {
 		s := g.Applier.Sizes.StateSize()
 		if g.Store != nil {
@@ -201,16 +201,16 @@ func (c *Checkup) storeReport() (r health.Store) {
 }
 
 // Memory returns the use of each part of the budget.
-func (c *Checkup) Memory() health.Memory {
+func (c *Checkup) Memory() adminapi.Memory {
 	b := c.Budget
-	m := health.Memory{Budget: b.Total}
+	m := adminapi.Memory{Budget: b.Total}
 	for _, p := range b.Parts {
 		used := p.Used()
 		if p == b.Stores {
 			used = c.StoreMemory.Used.Load()
 		}
 		m.Used += used
-		m.Parts = append(m.Parts, health.MemoryPart{Name: p.Name, Budget: p.Assigned(), Used: used})
+		m.Parts = append(m.Parts, adminapi.MemoryPart{Name: p.Name, Budget: p.Assigned(), Used: used})
 	}
 	return m
 }

@@ -18,8 +18,8 @@ import (
 
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // Work is the disk work produced by one iteration of a group's loop. Work is processed in the order of the Put calls,

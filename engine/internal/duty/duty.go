@@ -1,5 +1,5 @@
-// Package duty defines what a node's duties see of it. A duty is work beside the path of a command, such as watching the
-// disk space or a certificate. Each has a package that holds its state and its timer, and engine/duties.go lists them.
+// Package duty holds a node's small periodic jobs, and defines what any duty sees of its node. A duty is work beside the
+// path of a command, such as watching a certificate. Larger ones have a package each, and engine/duties.go lists them all.
 package duty
 
 import (
@@ -10,12 +10,12 @@ import (
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/apply"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -103,7 +103,7 @@ type Group struct {
 	Loop      *replica.Loop
 	Applier   *apply.Applier
 	Snapshots *snapshotter.Keeper
-	Store     *recovery.StoreWatch // nil unless the state machine is a DiskStateMachine; set by package scrub
+	Store     *datadir.StoreWatch // nil unless the state machine is a DiskStateMachine; set by the Scrubber
 
 	Propose func(cmd []byte, done api.CommandDone) error // see engine.Group.Go
 }

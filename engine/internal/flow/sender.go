@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/aligned"
-	"github.com/paxbench/paxbench/internal/base/budget"
+	"github.com/paxbench/paxbench/internal/aligned"
+	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/wire"
 )
 

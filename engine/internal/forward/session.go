@@ -13,14 +13,13 @@ import (
 
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/engine/internal/aligned"
-	"github.com/paxbench/paxbench/engine/internal/linger"
 	"github.com/paxbench/paxbench/engine/internal/pacing"
 	"github.com/paxbench/paxbench/engine/internal/request"
-	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/base/budget"
+	"github.com/paxbench/paxbench/internal/aligned"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // Group is the interface that a Session needs from its group. Only Wait may block.
@@ -74,8 +73,8 @@ type Session struct {
 	// fence is above the first sequence number of every block with a command whose caller has got ErrUnknown. New blocks
 	// carry it, or that command could be executed after the caller's next one.
 	fence   wire.Seq
-	cause   error          // why the commands are waiting, or nil
-	linger  linger.Tracker // all callers count as one client
+	cause   error         // why the commands are waiting, or nil
+	linger  pacing.Linger // all callers count as one client
 	portion batching.Portion
 
 	// The remaining fields belong to that goroutine. Times are in nanoseconds.

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/units"
 	"github.com/paxbench/paxbench/wire"
 )
 

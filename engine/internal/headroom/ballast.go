@@ -5,8 +5,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/paxbench/paxbench/internal/base/machine"
-	"github.com/paxbench/paxbench/internal/base/owner"
+	"github.com/paxbench/paxbench/internal/fileutil"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // Ballast is a file without content that holds disk space. If another program fills the disk, removing it lets the node
@@ -48,7 +48,7 @@ func (b *Ballast) Keep(d Disk) {
 	if info, err := os.Stat(b.path); err == nil && info.Size() >= size {
 		return
 	}
-	f, err := owner.OpenFile(b.path, os.O_WRONLY|os.O_CREATE, 0o600)
+	f, err := fileutil.OpenAsOwner(b.path, os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
 		return
 	}

@@ -11,7 +11,7 @@ import (
 	"log/slog"
 	"math"
 
-	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/adminapi"
 )
 
 // Unlimited is the room of a resource that cannot be measured. Adding a state's size to it does not overflow.
@@ -32,7 +32,7 @@ const growthCost = 2
 
 // A Gauge follows one resource.
 type Gauge struct {
-	health.Resource
+	adminapi.Resource
 	slack int64
 }
 
@@ -42,7 +42,7 @@ func (g *Gauge) Update(r Reading, log *slog.Logger) {
 		return r.Free < threshold || already && r.Free < threshold+slack
 	}
 	was := g.Resource
-	g.Resource = health.Resource{Name: g.Name, Size: r.Size, Free: max(r.Free, 0), Reserve: r.Reserve,
+	g.Resource = adminapi.Resource{Name: g.Name, Size: r.Size, Free: max(r.Free, 0), Reserve: r.Reserve,
 		Warning: r.Warning, Scarce: below(r.Warning, r.Warning/4, was.Scarce), Full: below(r.Reserve, r.Slack, was.Full)}
 	g.slack = r.Slack
 	if g.Scarce == was.Scarce && g.Full == was.Full {

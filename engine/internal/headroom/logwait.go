@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/aligned"
-	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/aligned"
+	"github.com/paxbench/paxbench/internal/fileutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -27,13 +27,13 @@ type LogWait struct {
 	now atomic.Pointer[shortage] // nil if the log is not blocked
 
 	mu     sync.Mutex
-	logged transient.Cause // cause of the wait that was last logged; None after "can be written again" is logged
-	over   *time.Timer     // logs the end of the wait
+	logged fileutil.Shortage // cause of the wait that was last logged; None after "can be written again" is logged
+	over   *time.Timer       // logs the end of the wait
 }
 
 // shortage is a transient error that is blocking the log.
 type shortage struct {
-	cause transient.Cause
+	cause fileutil.Shortage
 	err   error
 	since int64 // by LogWait.Now
 }
@@ -47,7 +47,7 @@ func (w *LogWait) Blocked(err error) {
 	if full, ok := errors.AsType[*wal.FullError](err); ok {
 		err = full.Err // log only the cause, because the text of FullError would repeat it
 	}
-	s := &shortage{cause: transient.Of(err), err: err, since: w.Now()}
+	s := &shortage{cause: fileutil.ShortageOf(err), err: err, since: w.Now()}
 	if was := w.now.Load(); was == nil {
 		w.Times.Inc()
 	} else {
@@ -82,8 +82,8 @@ func (w *LogWait) Resumed() {
 	w.over = time.AfterFunc(waitingOver, func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if w.now.Load() == nil && w.logged != transient.None {
-			w.logged = transient.None
+		if w.now.Load() == nil && w.logged != fileutil.NoShortage {
+			w.logged = fileutil.NoShortage
 			w.Log.Info("the log can be written again", "dir", w.Dir, "was", s.cause.String(), "waited",
 				time.Duration(took).Round(time.Millisecond))
 		}
@@ -95,7 +95,7 @@ func (w *LogWait) Refusal() wire.Status {
 	switch s := w.now.Load(); {
 	case s == nil:
 		return wire.StatusOK
-	case s.cause == transient.Resources:
+	case s.cause == fileutil.ResourcesExhausted:
 		return wire.StatusBusy
 	}
 	return wire.StatusDiskFull
@@ -104,7 +104,7 @@ func (w *LogWait) Refusal() wire.Status {
 // Missing returns which resource the log lacks: wire.MissingFiles for file descriptors, or else wire.MissingRoom for
 // disk space. A reply with StatusDiskFull carries this value in its Index field.
 func (w *LogWait) Missing() uint32 {
-	if s := w.now.Load(); s != nil && s.cause == transient.Files {
+	if s := w.now.Load(); s != nil && s.cause == fileutil.FilesExhausted {
 		return wire.MissingFiles
 	}
 	return wire.MissingRoom

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/clock"
+	"github.com/paxbench/paxbench/internal/clock"
 )
 
 // TestWaitingIsLoggedOnce checks that a full disk is logged only once, even if writes succeed now and then, and that

@@ -3,7 +3,7 @@ package headroom
 import (
 	"runtime/metrics"
 
-	"github.com/paxbench/paxbench/internal/base/machine"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // MemoryReading returns the thresholds for a process that really uses the given bytes. The reserve is for the program's

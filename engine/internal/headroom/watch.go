@@ -8,8 +8,8 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/duty"
 	"github.com/paxbench/paxbench/engine/internal/measure"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -24,7 +24,7 @@ const (
 type Watch struct {
 	n         *duty.Node
 	ceilings  ceilings
-	resources atomic.Pointer[[]health.Resource]
+	resources atomic.Pointer[[]adminapi.Resource]
 
 	// The caller of Step owns these fields.
 	memory   memoryWatch
@@ -42,7 +42,7 @@ type Config struct {
 	Dir, LogDir, SnapshotDir, StoreDir string
 	VirtualDisk                        bool // the files are not on the machine's disks
 
-	Time         func() (unixNano int64, ok bool) // see quorumclock.Clock.Now
+	Time         func() (unixNano int64, ok bool) // see duty.QuorumClock.Now
 	Snapshotting func() int32                     // the number of snapshots being written
 }
 
@@ -52,9 +52,9 @@ func NewWatch(n *duty.Node, c Config) *Watch {
 	w.ceilings.n = n
 	w.ceilings.time = c.Time
 	w.memory.warnOnly = c.WarnOnly
-	w.memory.gauge.Name = health.ResourceMemory
+	w.memory.gauge.Name = adminapi.ResourceMemory
 	w.disk.c = c
-	w.disk.gauge.Name = health.ResourceDisk
+	w.disk.gauge.Name = adminapi.ResourceDisk
 	w.disk.ballast = NewBallast(c.Dir)
 	return w
 }
@@ -135,13 +135,13 @@ func stateSizes(n *duty.Node) (inMemory, onDisk int64) {
 }
 
 func (w *Watch) publish() {
-	all := []health.Resource{w.memory.gauge.Resource, w.disk.gauge.Resource}
-	all = slices.DeleteFunc(all, func(r health.Resource) bool { return r.Size == 0 })
+	all := []adminapi.Resource{w.memory.gauge.Resource, w.disk.gauge.Resource}
+	all = slices.DeleteFunc(all, func(r adminapi.Resource) bool { return r.Size == 0 })
 	w.resources.Store(&all)
 }
 
 // Resources returns the resources that the node can measure.
-func (w *Watch) Resources() []health.Resource {
+func (w *Watch) Resources() []adminapi.Resource {
 	if all := w.resources.Load(); all != nil {
 		return *all
 	}
@@ -151,17 +151,17 @@ func (w *Watch) Resources() []health.Resource {
 // Measure appends the metrics of Resources.
 func (w *Watch) Measure(m *measure.List) {
 	all := w.Resources()
-	add := func(name, help string, value func(health.Resource) int64) {
+	add := func(name, help string, value func(adminapi.Resource) int64) {
 		for _, r := range all {
 			m.Add(measure.Metric{Name: name, Label: "resource", LabelValue: r.Name, Value: float64(value(r)), Help: help})
 		}
 	}
 	add("resource_free_bytes", "Memory or disk space that the node has left. Garbage and the page cache count as free.",
-		func(r health.Resource) int64 { return r.Free })
+		func(r adminapi.Resource) int64 { return r.Free })
 	add("resource_warning_bytes", "Free memory or disk space below which the node warns.",
-		func(r health.Resource) int64 { return r.Warning })
+		func(r adminapi.Resource) int64 { return r.Warning })
 	add("resource_reserve_bytes", "Free memory or disk space below which the node asks the store not to grow.",
-		func(r health.Resource) int64 { return r.Reserve })
+		func(r adminapi.Resource) int64 { return r.Reserve })
 	m.Gauge("groups_refusing_growth", float64(w.GroupsAtCeiling()),
 		"Groups that refuse to grow because a quorum is short of memory or disk space.")
 }

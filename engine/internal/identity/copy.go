@@ -7,9 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/base/owner"
+	"github.com/paxbench/paxbench/internal/fileutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -65,7 +64,7 @@ func (b *Registry) checkHome() error {
 	if _, real := b.copies().(creationTimes); !real {
 		return nil
 	}
-	if _, err := os.ReadFile(b.c.Home); transient.Inaccessible(err) {
+	if _, err := os.ReadFile(b.c.Home); fileutil.Inaccessible(err) {
 		return fmt.Errorf("engine: check whether the data directory is a copy: %w", err)
 	}
 	return nil
@@ -78,7 +77,7 @@ func markHome(file string) {
 		return
 	}
 	_ = os.Remove(file)
-	f, err := owner.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	f, err := fileutil.OpenAsOwner(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return
 	}

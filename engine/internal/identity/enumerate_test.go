@@ -9,7 +9,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -18,9 +18,9 @@ import (
 // apart. The model has no Paxos: a node votes if it admits a peer while it is neither recovering nor
 // adopting its peers' votes.
 func TestEnumerate(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	scopes := []scope{{faulty: 1}}
-	if testlong.Enabled() {
+	if testutil.LongEnabled() {
 		scopes = []scope{{faulty: 2}, {faulty: 3}, {faulty: 1, mishaps: 1}}
 	}
 	for _, s := range scopes {

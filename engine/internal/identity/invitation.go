@@ -2,8 +2,8 @@ package identity
 
 import (
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // A joining node with an empty directory cannot tell whether it is new or is a voter that has lost its data. Its peers

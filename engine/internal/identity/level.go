@@ -5,9 +5,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/paxbench/paxbench/engine/internal/level"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -29,7 +28,7 @@ import (
 const Level = feature.Highest
 
 // Levels is a level with a version of the state machine.
-type Levels = level.Levels
+type Levels = feature.Levels
 
 const (
 	levelKey           = "level"

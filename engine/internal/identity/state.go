@@ -4,8 +4,8 @@ import (
 	"strconv"
 
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // state is what a node knows about itself and its peers. It is a plain value: its maps are replaced and never modified,

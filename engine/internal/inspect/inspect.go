@@ -3,15 +3,14 @@
 package inspect
 
 import (
-	"github.com/paxbench/paxbench/engine/internal/addrbook"
 	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/checkup"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/duty"
 	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/internal/headroom"
-	"github.com/paxbench/paxbench/engine/internal/join"
+	"github.com/paxbench/paxbench/engine/internal/membership"
 	"github.com/paxbench/paxbench/engine/internal/pacing"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/server"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -40,9 +39,9 @@ type Node struct {
 	Server    *server.Server
 	WAL       *wal.Log
 	Gate      *pacing.Gate
-	Addrs     *addrbook.Book
+	Addrs     *membership.AddressBook
 	Checkup   *checkup.Checkup
-	Sponsor   *join.Sponsor
+	Sponsor   *membership.Sponsor
 	Waiting   *headroom.LogWait
 }
 
@@ -60,7 +59,7 @@ type Config struct {
 	Limits     any // an *engine.Limits
 	StallTicks *int
 
-	Directory        func() *recovery.Settings
+	Directory        func() *datadir.Settings
 	WAL              func() wal.Config
 	SnapDir          func() string
 	Auxiliary        func() bool

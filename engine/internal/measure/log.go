@@ -3,9 +3,9 @@ package measure
 import (
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/aligned"
-	"github.com/paxbench/paxbench/engine/internal/clock"
 	"github.com/paxbench/paxbench/engine/internal/commit"
+	"github.com/paxbench/paxbench/internal/aligned"
+	"github.com/paxbench/paxbench/internal/clock"
 	"github.com/paxbench/paxbench/wire"
 )
 

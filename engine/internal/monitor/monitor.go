@@ -9,12 +9,11 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/duty"
-	"github.com/paxbench/paxbench/engine/internal/liveness"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // Monitor is the node-wide failure detector for a node with several groups. Idle groups quiesce (see
@@ -29,7 +28,7 @@ type Monitor struct {
 	c          Config
 	canQuiesce bool // idle groups may stop their heartbeats; requires multi mode and no leases
 
-	peers *liveness.Detector
+	peers *detector
 
 	beacon        atomic.Uint32 // ID of the group whose heartbeats show that this node is up; 0 if it leads none
 	uuidConfirmed atomic.Bool   // the cluster UUID is confirmed, so each group's leader must log the confirmation
@@ -57,7 +56,7 @@ type Config struct {
 func New(node *duty.Node, c Config) *Monitor {
 	return &Monitor{
 		n: node, c: c, canQuiesce: c.Groups > 1 && node.Mode == paxos.ModeMulti && !c.Leases,
-		peers: liveness.New(c.MinElectionTicks, c.ElectionTicks+c.ElectionTicks/2),
+		peers: newDetector(c.MinElectionTicks, c.ElectionTicks+c.ElectionTicks/2),
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 

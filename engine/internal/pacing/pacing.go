@@ -10,7 +10,7 @@
 // By Little's law, up to latency/interval batches are then in flight. That is one on a busy machine with a fast network,
 // and many between zones or regions. A large batch needs no interval, because its bytes cost more than its slot.
 //
-// Package linger adds the one case in which a wait gets commands chosen sooner: clients that are about to return.
+// Linger adds the one case in which a wait gets commands chosen sooner: clients that are about to return.
 //
 // All times are in nanoseconds.
 package pacing

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/batching"
-	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/commit"
 	"github.com/paxbench/paxbench/engine/internal/flow"
@@ -13,8 +12,8 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/base/budget"
-	"github.com/paxbench/paxbench/internal/base/dial"
+	"github.com/paxbench/paxbench/internal/aligned"
+	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -33,7 +32,7 @@ type Host interface {
 	// Link returns the state of the link to a peer at time now.
 	Link(to wire.NodeID, now int64) flow.State
 	// DialState returns the outcome of the latest attempt to connect to a peer.
-	DialState(to wire.NodeID) dial.State
+	DialState(to wire.NodeID) wire.DialState
 	// RoundTrip returns the round-trip time to a peer, if it is known.
 	RoundTrip(to wire.NodeID) (time.Duration, bool)
 
@@ -160,7 +159,7 @@ const SnapshotRetryTicks = 50
 type coreControls interface {
 	SetDisplaced(wire.NodeID)
 	SuspendBalancing(bool)
-	SetDialState(wire.NodeID, dial.State)
+	SetDialState(wire.NodeID, wire.DialState)
 	HasLeader() bool
 	HoldStartupCheck()
 	HandOver(to wire.NodeID, reason string)

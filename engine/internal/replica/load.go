@@ -5,7 +5,7 @@ import (
 
 	"go.uber.org/atomic"
 
-	"github.com/paxbench/paxbench/engine/internal/aligned"
+	"github.com/paxbench/paxbench/internal/aligned"
 )
 
 // Load measures how busy the groups of one node are together. It is safe for concurrent use.

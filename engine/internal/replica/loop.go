@@ -17,8 +17,8 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/base/hidden"
-	"github.com/paxbench/paxbench/internal/base/huge"
+	"github.com/paxbench/paxbench/internal/hidden"
+	"github.com/paxbench/paxbench/internal/machine"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -92,7 +92,7 @@ type Loop struct {
 
 // New returns a loop that queues events until Start is called.
 func New(c Config, h Host, cluster Cluster, m Monitor) *Loop {
-	l := &huge.Make[Loop](1)[0] // with many groups, TLB misses are a noticeable part of the CPU time
+	l := &machine.MakeHuge[Loop](1)[0] // with many groups, TLB misses are a noticeable part of the CPU time
 	*l = Loop{
 		c:         c,
 		host:      h,

@@ -11,12 +11,11 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/commit"
 	"github.com/paxbench/paxbench/engine/internal/flow"
-	"github.com/paxbench/paxbench/engine/internal/level"
 	"github.com/paxbench/paxbench/engine/internal/pacing"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/base/dial"
+	"github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -38,7 +37,7 @@ type stub struct{ f *fixture }
 func (s stub) Now() int64                                { return s.f.now }
 func (s stub) Send(_ wire.NodeID, f *wire.Buffer)        { s.f.sent++; f.Release() }
 func (stub) Link(wire.NodeID, int64) flow.State          { return flow.State{} }
-func (stub) DialState(wire.NodeID) dial.State            { return dial.Unknown }
+func (stub) DialState(wire.NodeID) wire.DialState        { return wire.DialUnknown }
 func (stub) RoundTrip(wire.NodeID) (time.Duration, bool) { return 0, false }
 func (s stub) Submit(w *commit.Work)                     { s.f.syncer.Put(w) }
 func (stub) SyncNanos() int64                            { return 0 }
@@ -89,13 +88,13 @@ func (applierHost) Now() int64    { return 1 }
 func (applierHost) Schedule()     {}
 func (h applierHost) Progressed() { h.f.Nudge() }
 
-// machine counts commands.
-type machine struct {
+// counter counts commands.
+type counter struct {
 	api.StateMachine
 	count *int
 }
 
-func (m machine) Apply(_ wire.Slot, b wire.Batch, out *api.Replies) {
+func (m counter) Apply(_ wire.Slot, b wire.Batch, out *api.Replies) {
 	*m.count += b.Commands()
 	out.AppendEmpty(b.Commands())
 }
@@ -123,8 +122,8 @@ func newFixture(t *testing.T, lease time.Duration) *fixture {
 	requests := request.NewTracker(s, 1<<20, nil)
 	snapshots := snapshotter.New(snapshotter.Config{First: 1 << 30, Every: 1 << 30, EveryMax: 1 << 30, Log: log}, keeperHost{})
 	f.applier = apply.New(apply.Config{Members: pc.Founding(), Alpha: pc.Alpha, Requests: requests, Snapshots: snapshots,
-		Log: log, Latency: s, LevelsAbove: func(level.Levels) level.Levels { return level.Levels{} }},
-		applierHost{f: f}, machine{count: &f.applied})
+		Log: log, Latency: s, LevelsAbove: func(feature.Levels) feature.Levels { return feature.Levels{} }},
+		applierHost{f: f}, counter{count: &f.applied})
 	f.Loop = New(Config{
 		Group: 1, Node: 1, Tick: time.Millisecond, Lease: lease, Window: pc.Window, PeerItems: 64, PeerBytes: 1 << 20,
 		SyncBacklog: 1 << 20, ApplyBacklog: 1 << 20, TailBytes: 1 << 20,

@@ -6,7 +6,6 @@ import (
 
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/engine/internal/linger"
 	"github.com/paxbench/paxbench/engine/internal/pacing"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/wire"
@@ -24,8 +23,8 @@ type pacer struct {
 
 	gateState pacing.GateState // read at the start of each iteration, and after each batch
 	peak      pacing.Peak
-	linger    linger.Tracker
-	lockstep  linger.Lockstep
+	linger    pacing.Linger
+	lockstep  pacing.Lockstep
 
 	commands   int              // number of commands that have arrived since the last batch
 	queuedAt   int64            // when the first of them was queued
@@ -205,7 +204,7 @@ func (p *pacer) queued(now int64, b wire.Block, arrived int64, portion int) {
 	p.linger.Arrived(uint64(b.Session()), arrived)
 	if b.First() != b.Acked() {
 		p.linger.Overlapped(uint64(b.Session()))
-	} else if b.Session() != 0 && len(b.Bytes()) <= lingerBytes && len(p.blocked) < linger.ClientsMax {
+	} else if b.Session() != 0 && len(b.Bytes()) <= lingerBytes && len(p.blocked) < pacing.LingerClientsMax {
 		p.blocked = append(p.blocked, b.Session())
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/commit"
-	"github.com/paxbench/paxbench/engine/internal/transient"
+	"github.com/paxbench/paxbench/internal/fileutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -174,7 +174,7 @@ func (l *Loop) unreadable(s wire.Slot, err error) {
 	}
 	r := &l.reloads
 	r.failed, r.pause = s, reloadPauseTicks
-	if transient.Of(err) != transient.None || s > l.applied { // the replay deals with a slot that is not applied yet
+	if fileutil.ShortageOf(err) != fileutil.NoShortage || s > l.applied { // the replay deals with a slot that is not applied yet
 		return
 	}
 	if l.now >= r.warnAfter {

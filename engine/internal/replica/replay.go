@@ -7,8 +7,8 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/commit"
 	"github.com/paxbench/paxbench/engine/internal/request"
-	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/fileutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -88,7 +88,7 @@ func (l *Loop) replayed(read *commit.Read) {
 	read.Release()
 	switch next, _ := l.core.NextReplay(0); {
 	case next == 0 || next > read.Last:
-	case transient.Of(read.Err) != transient.None:
+	case fileutil.ShortageOf(read.Err) != fileutil.NoShortage:
 		r.retryAt = l.clock.ticks + reloadPauseTicks
 	case next != r.failed: // a vote at a higher ballot may have replaced the record since it was read
 		r.failed = next

@@ -7,9 +7,9 @@ import (
 
 	"go.uber.org/atomic"
 
-	"github.com/paxbench/paxbench/engine/internal/aligned"
-	"github.com/paxbench/paxbench/engine/internal/notice"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/aligned"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -26,8 +26,8 @@ type shared struct {
 	logFull         atomic.Bool
 	awaitsPreferred atomic.Bool
 	members         atomic.Pointer[Members]
-	verdict         atomic.Uint32 // a doubt.Verdict
-	leadership      notice.Value[Leadership]
+	verdict         atomic.Uint32 // a remedy.Verdict
+	leadership      await.Value[Leadership]
 	jump            aligned.Uint64              // a copy of recovered.jump
 	ballotAhead     atomic.Pointer[ballotAhead] // the latest, or nil
 

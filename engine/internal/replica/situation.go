@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -26,15 +25,15 @@ func (l *Loop) remedy(cause remedy.Cause) remedy.Remedy {
 }
 
 // SetVerdict publishes the verdict on the replica's votes. After Start, only the loop may call it.
-func (l *Loop) SetVerdict(v doubt.Verdict) { l.shared.verdict.Store(uint32(v)) }
+func (l *Loop) SetVerdict(v remedy.Verdict) { l.shared.verdict.Store(uint32(v)) }
 
 // Verdict returns the verdict on the replica's votes. It is safe for concurrent use.
-func (l *Loop) Verdict() doubt.Verdict { return doubt.Verdict(l.shared.verdict.Load()) }
+func (l *Loop) Verdict() remedy.Verdict { return remedy.Verdict(l.shared.verdict.Load()) }
 
 // raiseVerdict is called when the core has begun to recover lost votes. A directory that had looked intact without a single
 // promise was empty. Group 1 shows that, because it has had to choose the cluster UUID.
 func (l *Loop) raiseVerdict() {
-	wasEmpty := l.Verdict() == doubt.Intact && l.core.Config().Group == 1 && l.core.Status().Promised == 0
-	evidence := doubt.SawReport | doubt.SawLoss.If(wasEmpty)
+	wasEmpty := l.Verdict() == remedy.Intact && l.core.Config().Group == 1 && l.core.Status().Promised == 0
+	evidence := remedy.SawReport | remedy.SawLoss.If(wasEmpty)
 	l.SetVerdict(max(l.Verdict(), evidence.Verdict()))
 }

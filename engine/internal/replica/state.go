@@ -5,7 +5,6 @@ import (
 	"log/slog"
 
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/base/doubt"
 	"github.com/paxbench/paxbench/internal/remedy"
 )
 
@@ -119,7 +118,7 @@ func (l *Loop) recoveryEvent(e *paxos.Event) {
 		l.logCannotRecover(e.Reason)
 	case paxos.EventHealed:
 		l.Count.RecoveriesDone.Inc()
-		l.SetVerdict(doubt.Intact)
+		l.SetVerdict(remedy.Intact)
 		if l.lossReports != l.lossReportsAtStart && l.core.Status().Suspect != "" {
 			break // this iteration has already begun the next recovery
 		}
@@ -134,7 +133,7 @@ func (l *Loop) recoveryEvent(e *paxos.Event) {
 // logCannotRecover tells the operator what to do about a recovery that does not end.
 func (l *Loop) logCannotRecover(reason string) {
 	level := slog.LevelError
-	if l.Verdict() == doubt.Unfinished && l.core.Config().Group != 1 { // all groups share the write that was discarded
+	if l.Verdict() == remedy.UnfinishedWrite && l.core.Config().Group != 1 { // all groups share the write that was discarded
 		level = l.c.Routine
 	}
 	l.log.Log(context.Background(), level, "this node cannot recover its vote: "+l.remedy(remedy.Stuck).String(),

@@ -1,6 +1,6 @@
 package replica
 
-import "github.com/paxbench/paxbench/engine/internal/aligned"
+import "github.com/paxbench/paxbench/internal/aligned"
 
 // Waits sums, by reason, the nanoseconds that blocks waited to be proposed. engine.BatchWaits explains the reasons.
 type Waits struct {

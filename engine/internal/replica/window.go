@@ -3,8 +3,8 @@ package replica
 import (
 	"cmp"
 
-	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/pacing"
+	"github.com/paxbench/paxbench/internal/aligned"
 )
 
 // A window limits the number of slots in flight, which is the depth of the pipeline. It outlives the proposer, because

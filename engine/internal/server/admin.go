@@ -11,7 +11,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/transport/certs"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -79,7 +79,7 @@ func (p *Port) admin(g Group, op string, answer func(wire.Status, any), raw func
 	switch op {
 	case "status":
 		g.Status(func(s any) { answer(wire.StatusOK, s) })
-	case health.Op:
+	case adminapi.Op:
 		p.s.health(answer)
 	case "groups":
 		answer(wire.StatusOK, p.s.host.GroupsStatus())
@@ -96,11 +96,11 @@ func (p *Port) admin(g Group, op string, answer func(wire.Status, any), raw func
 			p.transfer(g, arg, answer)
 		} else if arg, ok := strings.CutPrefix(op, "backup "); ok {
 			p.backup(g, arg, false, answer, raw)
-		} else if arg, ok := strings.CutPrefix(op, health.DigestOp); ok {
+		} else if arg, ok := strings.CutPrefix(op, adminapi.DigestOp); ok {
 			p.backup(g, arg, true, answer, raw)
-		} else if name, j := health.ParseJoiner(op); name == health.ReachOp {
+		} else if name, j := adminapi.ParseJoiner(op); name == adminapi.ReachOp {
 			p.s.reach(wire.Member{Node: j.Node, Addr: j.Addr}, answer)
-		} else if name == health.JoiningOp {
+		} else if name == adminapi.JoiningOp {
 			p.s.host.NoteJoiner(j, !p.peer)
 			answer(wire.StatusOK, struct{}{})
 		} else if f := strings.Fields(op); len(f) > 0 && f[0] == "members" {
@@ -113,7 +113,7 @@ func (p *Port) admin(g Group, op string, answer func(wire.Status, any), raw func
 
 // roleFor returns the role that a client's certificate needs for an administrative operation.
 func roleFor(op string) certs.Role {
-	if name, _ := health.ParseJoiner(op); name != "" {
+	if name, _ := adminapi.ParseJoiner(op); name != "" {
 		return certs.Admin
 	}
 	switch f := strings.Fields(op); {

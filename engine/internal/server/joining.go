@@ -4,15 +4,14 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/adminapi/reconfig"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // probesMax limits the "reach" operations in progress, because each one opens a connection.
 const probesMax = 2 * wire.NodesMax
 
-// reach handles health.ReachOp. It calls answer exactly once.
+// reach handles adminapi.ReachOp. It calls answer exactly once.
 func (s *Server) reach(m wire.Member, answer func(wire.Status, any)) {
 	if !s.probes.enter(probesMax) {
 		answer(wire.StatusBusy, map[string]string{"error": "too many links are being checked"})
@@ -33,9 +32,9 @@ func (p *Port) allowedToNode(op string) bool {
 	if p.node == 0 {
 		return false
 	}
-	if name, j := health.ParseJoiner(op); name != "" {
-		return name == health.ReachOp || j.Node == p.node
+	if name, j := adminapi.ParseJoiner(op); name != "" {
+		return name == adminapi.ReachOp || j.Node == p.node
 	}
-	ch, err := reconfig.Parse(strings.TrimPrefix(op, "members "))
+	ch, err := adminapi.ParseChange(strings.TrimPrefix(op, "members "))
 	return err == nil && ch.Add.Node == p.node
 }

@@ -5,18 +5,18 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/internal/adminapi/reconfig"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // members handles the "members" admin operation. Without arguments it lists the members, and otherwise it makes the
-// change described by args (see reconfig.Parse). It calls answer exactly once.
+// change described by args (see adminapi.ParseChange). It calls answer exactly once.
 func (p *Port) members(g Group, args []string, answer func(wire.Status, any)) {
 	if len(args) == 0 {
 		answer(wire.StatusOK, g.Members(true))
 		return
 	}
-	ch, err := reconfig.Parse(strings.Join(args, " "))
+	ch, err := adminapi.ParseChange(strings.Join(args, " "))
 	if err != nil {
 		answer(wire.StatusInvalid, map[string]string{"error": err.Error()})
 		return

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/api"
-	"github.com/paxbench/paxbench/engine/internal/aligned"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -39,11 +39,11 @@ type Host interface {
 	// GroupsStatus returns a summary of all groups.
 	GroupsStatus() any
 	// Health returns the node's health report. It may block.
-	Health() *health.Report
+	Health() *adminapi.Report
 	// Reach dials m. It may block.
-	Reach(m wire.Member) health.Link
+	Reach(m wire.Member) adminapi.Link
 	// NoteJoiner records a node that is waiting to be added. If share is set, it tells the peers too.
-	NoteJoiner(j health.Joiner, share bool)
+	NoteJoiner(j adminapi.Joiner, share bool)
 }
 
 // Group is the interface that a Server needs from one of the node's groups. Only Read, Transfer and Backup may block.
@@ -82,7 +82,7 @@ type Group interface {
 	// Backup sleeps by calling wait, and gives up if wait returns false.
 	Backup(at wire.Slot, wait func() bool) (description any, s snapshotter.Source, err error)
 	// Digest hashes the state at the given slot. It sleeps as Backup does.
-	Digest(at wire.Slot, wait func() bool) (health.Digest, error)
+	Digest(at wire.Slot, wait func() bool) (adminapi.Digest, error)
 }
 
 // Config describes the node that a Server belongs to.

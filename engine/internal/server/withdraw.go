@@ -3,7 +3,7 @@ package server
 import (
 	"sync"
 
-	"github.com/paxbench/paxbench/engine/internal/aligned"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
 )
 

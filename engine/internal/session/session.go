@@ -14,8 +14,8 @@ import (
 	"sort"
 
 	"github.com/paxbench/paxbench/engine/internal/results"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // Table holds the sessions of one group. It is not safe for concurrent use.

@@ -14,11 +14,11 @@ import (
 	"sync/atomic"
 
 	"github.com/paxbench/paxbench/engine/internal/flow"
-	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/internal/base/budget"
+	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/internal/fileutil"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // Kept is the number of snapshots kept on disk per group. The older ones are fallbacks in case the newest is
@@ -175,7 +175,7 @@ func (k *Keeper) Latest() (*snapshot.File, error) {
 	newest := k.newest.Load()
 	f, err := snapshot.Latest(countedFS{cmp.Or(k.c.FS, snapshot.OS()), k}, k.c.Dir, k.c.Cluster, k.c.Group)
 	if k.store != nil { // The store makes snapshots dispensable, so just forget a bad one.
-		if transient.Of(err) == transient.None && (err != nil || uint64(f.Meta.Slot) < newest) &&
+		if fileutil.ShortageOf(err) == fileutil.NoShortage && (err != nil || uint64(f.Meta.Slot) < newest) &&
 			newest <= k.store.durable.Load() {
 			k.newest.CompareAndSwap(newest, 0)
 		}

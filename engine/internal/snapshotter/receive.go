@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/batching"
-	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/internal/base/budget"
+	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/internal/fileutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -38,7 +38,7 @@ type Receiver struct {
 
 	// short is the transient error, such as a full disk, that is blocking the transfer. Chunks are dropped until the
 	// next retry time, because each attempt may use up space that the log needs.
-	short transient.Cause
+	short fileutil.Shortage
 	next  int64 // a Host.Now time
 	pause time.Duration
 	// enough is the free disk space, in bytes, at which the receiver ends its back-off early. It is 0 if the receiver
@@ -153,7 +153,7 @@ func (r *Receiver) chunk(f *wire.Buffer) {
 		a, err = r.parts.Chunk(m.Slot, m.Total, m.Offset, m.Data)
 	}
 	r.progress()
-	if cause := transient.Of(err); cause != transient.None {
+	if cause := fileutil.ShortageOf(err); cause != fileutil.NoShortage {
 		r.wait(cause, err, m.Offset, m.Total)
 		return
 	}
@@ -191,14 +191,14 @@ func (r *Receiver) keepSender(m wire.Message) (stop func()) {
 
 // wait pauses the transfer after a transient error. offset is the position of the failed chunk, and total is the size
 // of the snapshot. The data received so far may have been discarded.
-func (r *Receiver) wait(cause transient.Cause, err error, offset, total uint64) {
+func (r *Receiver) wait(cause fileutil.Shortage, err error, offset, total uint64) {
 	if r.short != cause {
 		r.k.c.Log.Error("a snapshot that this node needs cannot be received: "+cause.String(), "err", err, "do",
 			cause.Remedy())
 	}
 	pause := pauseFirst
 	r.enough = 0
-	if offset > 0 && (cause == transient.Disk || cause == transient.Quota) {
+	if offset > 0 && (cause == fileutil.DiskFull || cause == fileutil.QuotaExceeded) {
 		r.pause = min(max(2*r.pause, pauseMin), pauseMax)
 		pause = r.pause
 		// Also require the free space to grow. If a quota caused the error, the disk itself may already have enough.
@@ -209,7 +209,7 @@ func (r *Receiver) wait(cause transient.Cause, err error, offset, total uint64) 
 
 // paused reports whether the receiver must still drop chunks after a transient error.
 func (r *Receiver) paused() bool {
-	return r.short != transient.None && r.k.host.Now() < r.next && (r.enough == 0 || r.k.free() < r.enough)
+	return r.short != fileutil.NoShortage && r.k.host.Now() < r.next && (r.enough == 0 || r.k.free() < r.enough)
 }
 
 // progress records the current time if the partial snapshot has changed.
@@ -232,7 +232,7 @@ func (r *Receiver) ack(m *wire.Message, offset uint64) {
 // install replaces the state with the received snapshot f.
 func (r *Receiver) install(f *snapshot.File, from wire.NodeID) {
 	defer f.Close()
-	r.short, r.pause = transient.None, 0
+	r.short, r.pause = fileutil.NoShortage, 0
 	k, c := r.k, &r.k.c
 	select {
 	case k.busy <- struct{}{}: // wait for any local snapshot write, so that no view has to survive Restore

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/transient"
+	"github.com/paxbench/paxbench/internal/fileutil"
 )
 
 // TestPauseAfterFullDisk checks that the receiver backs off only if a partly received snapshot filled the disk. After
@@ -14,7 +14,7 @@ func TestPauseAfterFullDisk(t *testing.T) {
 	k, h, _ := newKeeper(t)
 	fail := func(offset uint64) time.Duration {
 		r := k.steps.r
-		r.wait(transient.Of(syscall.ENOSPC), syscall.ENOSPC, offset, 4<<20)
+		r.wait(fileutil.ShortageOf(syscall.ENOSPC), syscall.ENOSPC, offset, 4<<20)
 		return time.Duration(r.next - h.now)
 	}
 	for _, want := range []time.Duration{Retry, 2 * Retry, 4 * Retry} {
@@ -49,7 +49,7 @@ func TestBackoffEndsWithSpace(t *testing.T) {
 		free := c.before
 		k.c.Free = func() int64 { return free }
 		for range 5 {
-			steps.r.wait(transient.Of(c.err), c.err, offset, total)
+			steps.r.wait(fileutil.ShortageOf(c.err), c.err, offset, total)
 		}
 		free, h.now = c.after, h.now+int64(Retry)
 		if got := steps.r.paused(); got != c.paused {

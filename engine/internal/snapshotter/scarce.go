@@ -3,8 +3,8 @@ package snapshotter
 import (
 	"sync/atomic"
 
-	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/internal/fileutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -70,7 +70,7 @@ func (k *Keeper) DropFallbacks() bool {
 	began := k.host.Go(func() {
 		defer func() { <-k.busy }()
 		err := k.dropFallbacks()
-		if transient.Of(err) != transient.None {
+		if fileutil.ShortageOf(err) != fileutil.NoShortage {
 			return
 		}
 		k.sole.Store(newest)

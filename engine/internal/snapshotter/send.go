@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/flow"
-	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/fileutil"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 const (
@@ -40,7 +40,7 @@ type sends struct {
 	mu     sync.Mutex
 	byPeer map[wire.NodeID]*send
 	asked  map[wire.NodeID]requests // see leavesToLeader
-	short  transient.Cause          // the transient error that was last logged, if any
+	short  fileutil.Shortage        // the transient error that was last logged, if any
 }
 
 // send is a snapshot transfer to one peer, either in progress or its last one.
@@ -298,13 +298,13 @@ func (k *Keeper) finish(x *send, err error) {
 	t.mu.Lock()
 	x.over, x.err, x.ended = true, err, now
 	x.file, x.buf = nil, nil
-	was, short := t.short, transient.Of(err)
+	was, short := t.short, fileutil.ShortageOf(err)
 	t.short = short
 	t.mu.Unlock()
 	log := k.c.Log.With("peer", uint32(x.peer), "slot", uint64(x.slot))
 	switch {
 	case errors.Is(err, ErrStopping):
-	case short != transient.None:
+	case short != fileutil.NoShortage:
 		if short != was { // log only once, because retries are frequent
 			log.Error("snapshot not sent: "+short.String(), "err", err, "do", short.Remedy())
 		}

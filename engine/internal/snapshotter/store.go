@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // store is the Keeper's state for a state machine that stores its own state. The log is then trimmed behind the store's

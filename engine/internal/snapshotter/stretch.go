@@ -13,7 +13,7 @@ const (
 	// reads all of it.
 	stretchGrowth = 2
 	// stretchShare is the disk space that an interval needs, as a multiple of it. The log holds up to three, and a healthy
-	// node has as much again free (see internal/ops/diagnose). The rest is for other users of the disk.
+	// node has as much again free (see internal/ops/status). The rest is for other users of the disk.
 	stretchShare = 8
 )
 

@@ -3,7 +3,7 @@ package upkeep
 import (
 	"sync/atomic"
 
-	"github.com/paxbench/paxbench/internal/base/budget"
+	"github.com/paxbench/paxbench/internal/budget"
 )
 
 // Budgeted is a store on disk whose caches and write buffers draw on the node's memory budget.

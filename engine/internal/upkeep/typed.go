@@ -3,7 +3,7 @@ package upkeep
 import (
 	"log/slog"
 
-	"github.com/paxbench/paxbench/engine/internal/level"
+	"github.com/paxbench/paxbench/internal/feature"
 )
 
 // Typed is the state machine of package typed. It can describe its commands and types in a schema, which the leader
@@ -72,7 +72,7 @@ const PlainSnapshot = "typed 1\n"
 type Build struct {
 	Version, VersionMin int
 	// Stored returns the levels below which the node cannot be rolled back. It is nil outside a node, and so is Log.
-	Stored func() level.Levels
+	Stored func() feature.Levels
 	Log    *slog.Logger
 	Dir    string // the data directory; it is empty outside a node
 }

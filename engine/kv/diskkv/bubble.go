@@ -4,7 +4,7 @@ import (
 	"runtime"
 	"sync"
 
-	"github.com/paxbench/paxbench/engine/internal/clock"
+	"github.com/paxbench/paxbench/internal/clock"
 )
 
 // A caller runs functions that use Pebble. Pebble shares channels between all its instances, and a channel that was made

@@ -25,7 +25,7 @@ import (
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/internal/tables"
 	snapfile "github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/internal/base/openfiles"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // New returns a store for engine.Config.NewStateMachine. It accepts the same commands and queries as kv.KV, and gives
@@ -84,7 +84,7 @@ func (d *database) Open(dir string, budget *upkeep.StoreMemory) (old *tables.Old
 		return nil, failed(err)
 	}
 	d.caller, d.dir, d.lock, d.label = newCaller(), dir, lock, label{}
-	openfiles.AddStores(1)
+	machine.ReserveForStores(1)
 	d.call(func() { d.memory = acquireMemory(budget) })
 	if err = d.do(func() error { old, err = d.open(); return err }); err != nil {
 		return nil, errors.Join(err, d.Close())
@@ -198,7 +198,7 @@ func (d *database) Close() error {
 	_ = d.flock(syscall.LOCK_UN) // a forked child may hold a copy of the descriptor
 	d.call(d.memory.release)
 	d.caller.close()
-	openfiles.AddStores(-1)
+	machine.ReserveForStores(-1)
 	err, d.lock = errors.Join(err, d.lock.Close()), nil
 	return err
 }

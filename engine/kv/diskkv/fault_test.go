@@ -24,7 +24,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -190,7 +190,7 @@ func smallCommands(s wire.Slot) (cmds [][]byte) {
 func TestDamage(t *testing.T) {
 	t.Parallel()
 	t.Run("few", func(t *testing.T) { tryDamage(t, vfs.NewMem(), "store", 25) })
-	t.Run("many", func(t *testing.T) { testlong.Only(t); tryDamage(t, osFS{vfs.Default}, t.TempDir(), 1000) })
+	t.Run("many", func(t *testing.T) { testutil.Long(t); tryDamage(t, osFS{vfs.Default}, t.TempDir(), 1000) })
 }
 
 func tryDamage(t *testing.T, fsys vfs.FS, dir string, trials int) {
@@ -297,7 +297,7 @@ func isClear(err error, dir string) bool {
 func TestInterruptions(t *testing.T) {
 	t.Parallel()
 	t.Run("few", func(t *testing.T) { interrupt(t, 47) })
-	t.Run("many", func(t *testing.T) { testlong.Only(t); interrupt(t, 1) })
+	t.Run("many", func(t *testing.T) { testutil.Long(t); interrupt(t, 1) })
 }
 
 func interrupt(t *testing.T, stride int64) {
@@ -424,7 +424,7 @@ func TestScrub(t *testing.T) {
 func TestDeletedAtAnyPoint(t *testing.T) {
 	t.Parallel()
 	t.Run("few", func(t *testing.T) { deleteAt(t, 11) })
-	t.Run("many", func(t *testing.T) { testlong.Only(t); deleteAt(t, 1) })
+	t.Run("many", func(t *testing.T) { testutil.Long(t); deleteAt(t, 1) })
 }
 
 func deleteAt(t *testing.T, stride int64) {

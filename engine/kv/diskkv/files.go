@@ -19,23 +19,21 @@ import (
 	"github.com/cockroachdb/pebble/record"
 	"github.com/cockroachdb/pebble/vfs"
 
-	"github.com/paxbench/paxbench/engine/internal/transient"
-	"github.com/paxbench/paxbench/engine/internal/unlink"
-	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/base/owner"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/fileutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // osFS is the real file system. Its files are private, and belong to the owner of their directory.
 type osFS struct{ vfs.FS }
 
-func (osFS) MkdirAll(dir string, _ fs.FileMode) error { return owner.MkdirAll(dir, 0o700) }
+func (osFS) MkdirAll(dir string, _ fs.FileMode) error { return fileutil.MkdirAllAsOwner(dir, 0o700) }
 
 func (o osFS) Create(name string) (vfs.File, error) {
 	_ = os.Remove(name) // a copy may share the file through a hard link
 	var f *os.File
 	err := awaitSpace(func() (err error) {
-		f, err = owner.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+		f, err = fileutil.OpenAsOwner(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 		return err
 	})
 	if err != nil {
@@ -46,14 +44,14 @@ func (o osFS) Create(name string) (vfs.File, error) {
 }
 
 // Remove frees a file in steps. On a disk that is mounted with discard, freeing even one table at once stalls the log.
-func (osFS) Remove(name string) error { return unlink.InSteps(name) }
+func (osFS) Remove(name string) error { return fileutil.RemoveInSteps(name) }
 
 // RemoveAll frees the files of an instance in steps.
 func (o osFS) RemoveAll(dir string) error {
 	if info, err := os.Lstat(dir); err == nil && info.IsDir() {
 		names, _ := o.List(dir)
 		for _, name := range names {
-			_ = unlink.InSteps(filepath.Join(dir, name)) // what remains is tried again below
+			_ = fileutil.RemoveInSteps(filepath.Join(dir, name)) // what remains is tried again below
 		}
 	}
 	return o.FS.RemoveAll(dir)
@@ -62,7 +60,7 @@ func (o osFS) RemoveAll(dir string) error {
 // patiently opens a file. It waits out a lack of descriptors rather than stop the node.
 func patiently(open func() (vfs.File, error)) (vfs.File, error) {
 	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		if f, err := open(); transient.Of(err) != transient.Files || time.Now().After(end) {
+		if f, err := open(); fileutil.ShortageOf(err) != fileutil.FilesExhausted || time.Now().After(end) {
 			return f, err
 		}
 	}

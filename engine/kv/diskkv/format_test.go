@@ -19,7 +19,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/kv"
 	snapfile "github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // sample returns a kv.db that f9f75f0a wrote.
@@ -111,7 +111,7 @@ func TestLaterFormat(t *testing.T) {
 func TestDamagedFormat1(t *testing.T) {
 	t.Parallel()
 	t.Run("few", func(t *testing.T) { damageFormat1(t, 30) })
-	t.Run("many", func(t *testing.T) { testlong.Only(t); damageFormat1(t, 2000) })
+	t.Run("many", func(t *testing.T) { testutil.Long(t); damageFormat1(t, 2000) })
 }
 
 func damageFormat1(t *testing.T, trials int) {

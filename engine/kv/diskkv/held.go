@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/vfs"
 
-	"github.com/paxbench/paxbench/internal/base/openfiles"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // heldTables keeps an instance's tables open from their creation on. Pebble opens a table only when it reads it, which
@@ -18,13 +18,13 @@ import (
 type heldTables struct{ byName sync.Map }
 
 var (
-	tablesHeld atomic.Int32                                  // by all stores, up to openfiles.Tables
-	writers    = make(chan struct{}, openfiles.TableWriters) // has an element for each new table that is not held
+	tablesHeld atomic.Int32                                // by all stores, up to machine.TableFiles
+	writers    = make(chan struct{}, machine.TableWriters) // has an element for each new table that is not held
 )
 
 // hold takes over an open table, and reports whether the budget allowed that.
 func (h *heldTables) hold(name string, file vfs.File) bool {
-	if int(tablesHeld.Add(1)) <= openfiles.Tables() {
+	if int(tablesHeld.Add(1)) <= machine.TableFiles() {
 		if _, twice := h.byName.LoadOrStore(name, file); !twice {
 			return true
 		}

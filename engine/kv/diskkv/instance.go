@@ -17,8 +17,8 @@ import (
 	"github.com/cockroachdb/pebble/bloom"
 	"github.com/cockroachdb/pebble/vfs"
 
-	"github.com/paxbench/paxbench/engine/internal/transient"
 	"github.com/paxbench/paxbench/engine/kv/internal/tables"
+	"github.com/paxbench/paxbench/internal/fileutil"
 )
 
 func options(f *files, readOnly bool) *pebble.Options {
@@ -108,7 +108,7 @@ func (m *memory) openInstance(fsys vfs.FS, dir string, l label, readOnly bool) (
 		}
 		if first := in.files.report(nil); first != nil {
 			err = first
-		} else if transient.Of(err) == transient.None && !errors.Is(err, fs.ErrPermission) {
+		} else if fileutil.ShortageOf(err) == fileutil.NoShortage && !errors.Is(err, fs.ErrPermission) {
 			err = fmt.Errorf("%s %w: %w", max(in.path, in.files.manifest.name), errDamaged, err)
 		}
 		in.close()

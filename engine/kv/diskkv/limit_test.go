@@ -12,7 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/base/openfiles"
+	"github.com/paxbench/paxbench/internal/machine"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -22,7 +22,7 @@ func limitFiles(t *testing.T, n uint64) {
 	var l syscall.Rlimit
 	must(0, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l))
 	must(0, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: n, Max: l.Max}))
-	t.Cleanup(openfiles.RaiseLimit)
+	t.Cleanup(machine.RaiseFileLimit)
 }
 
 // Stores that have more tables than the process may have open must keep working, and leave descriptors to the node.
@@ -39,7 +39,7 @@ func TestMoreTablesThanDescriptors(t *testing.T) {
 			must(0, commit(disk, s))
 		}
 		must(0, errors.Join(compare(disk, memory), scrub(disk)))
-		if next := openfiles.Next(); next > limit-4 {
+		if next := machine.NextFile(); next > limit-4 {
 			t.Fatalf("%d of %d descriptors are in use", next, limit)
 		}
 	}
@@ -69,7 +69,7 @@ func TestClientsLeaveDescriptors(t *testing.T) {
 		}
 		defer own.Close()
 	}
-	if free := openfiles.Limit() - openfiles.Next(); free < openfiles.Tables() {
-		t.Errorf("%d descriptors are free for %d tables", free, openfiles.Tables())
+	if free := machine.FileLimit() - machine.NextFile(); free < machine.TableFiles() {
+		t.Errorf("%d descriptors are free for %d tables", free, machine.TableFiles())
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -108,7 +108,7 @@ func (c *cluster) refused(id wire.NodeID, why string) {
 // A restart must neither repeat nor lose commands, and must not need a snapshot. Only a peer that lags behind the
 // trimmed log causes one.
 func TestRestartAndCatchUp(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := newCluster(t, 3, onDisk)
 	c.write(60)
 	for id := range c.Members {
@@ -136,7 +136,7 @@ func TestRestartAndCatchUp(t *testing.T) {
 // A store that does not belong to the log would make the node serve a state that never existed. Each refusal must also
 // leave the directory usable.
 func TestWrongStore(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c, old, right, other := newCluster(t, 3, onDisk), t.TempDir(), t.TempDir(), t.TempDir()
 	c.write(40)
 	c.Stop(1)
@@ -178,7 +178,7 @@ func TestWrongStore(t *testing.T) {
 // A damaged snapshot beside a current store must not matter. A damaged checkpoint holds wrong sessions, so the node
 // must refuse to start, name the file, and recover by a rejoin (docs/reference/faults.md F17).
 func TestDamageBesideStore(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := newCluster(t, 3, onDisk)
 	damage := func(pattern string) (file string) {
 		c.Stop(1)
@@ -278,7 +278,7 @@ func (f failing) Restore(src io.Reader) error {
 
 // An error of the store must stop its node without a wrong result, and the node must start again afterwards.
 func TestStoreFails(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	var fault atomic.Value
 	c := newCluster(t, 3, func() engine.StateMachine { return failing{New(), &fault} })
 	c.write(1)

@@ -21,9 +21,9 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/base/openfiles"
+	"github.com/paxbench/paxbench/internal/machine"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -210,7 +210,7 @@ func TestInBubbles(t *testing.T) {
 
 // What one store needs must be small enough for a node with 256 groups, and their write buffers must share one budget.
 func TestManyStores(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	const stores = 256
 	count := func() (files, goroutines int) { return len(must(os.ReadDir("/dev/fd"))), runtime.NumGoroutine() }
 	filesBefore, goroutinesBefore := count()
@@ -224,7 +224,7 @@ func TestManyStores(t *testing.T) {
 		apply(disk, 1, commands(1)...)
 		must(0, commit(disk, 1))
 	}
-	if files, goroutines := count(); files-filesBefore > 2*stores+openfiles.Tables() || goroutines-goroutinesBefore > 3*stores {
+	if files, goroutines := count(); files-filesBefore > 2*stores+machine.TableFiles() || goroutines-goroutinesBefore > 3*stores {
 		t.Errorf("%d files and %d goroutines", files-filesBefore, goroutines-goroutinesBefore)
 	}
 	for _, disk := range all {

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/paxbench/paxbench/internal/base/owner"
+	"github.com/paxbench/paxbench/internal/fileutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -33,7 +33,7 @@ func (d *database) SaveScrub(position []byte) {
 		p[0] = scrubVersion
 		p[1] = byte(copy(p[2:], position))
 		// A file of d.fs would wait for space on a full disk.
-		if f, err := owner.OpenFile(filepath.Join(d.path, scrubName), os.O_WRONLY|os.O_CREATE, 0o600); err == nil {
+		if f, err := fileutil.OpenAsOwner(filepath.Join(d.path, scrubName), os.O_WRONLY|os.O_CREATE, 0o600); err == nil {
 			_, _ = f.WriteAt(le.AppendUint32(p, crc32.Checksum(p, wire.Castagnoli)), 0)
 			_ = f.Close()
 		}

@@ -8,7 +8,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/paxbench/paxbench/engine/internal/unlink"
+	"github.com/paxbench/paxbench/internal/fileutil"
 )
 
 // sorter sorts more byte strings than fit in memory. It spills sorted runs to a file, and then merges them.
@@ -108,7 +108,7 @@ func (s *sorter) merge(yield func([]byte) bool) error {
 
 func (s *sorter) close() {
 	if s.file != nil {
-		unlink.Close(s.file)
+		fileutil.CloseInSteps(s.file)
 	}
 }
 

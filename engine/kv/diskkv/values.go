@@ -14,7 +14,6 @@ import (
 
 	"github.com/cockroachdb/pebble/vfs"
 
-	"github.com/paxbench/paxbench/engine/internal/fields"
 	"github.com/paxbench/paxbench/engine/kv/internal/tables"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -154,7 +153,7 @@ func (v *values) listedBytes() (n int64) {
 // locate returns the place of the body of l, which the database has returned.
 func (v *values) locate(l tables.Large) (f *valueFile, offset int64, err error) {
 	if l.Valid() {
-		in := fields.Decoder{Rest: l.Tail()}
+		in := wire.FieldDecoder{Rest: l.Tail()}
 		v.mu.RLock()
 		f = v.readable[in.Uvarint()]
 		v.mu.RUnlock()

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/paxbench/paxbench/engine/kv/internal/tables"
-	"github.com/paxbench/paxbench/internal/base/openfiles"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // appender writes bodies to the newest value file. It reports errors to the instance, and then does nothing more. It never
@@ -46,7 +46,7 @@ var appendBuffers = sync.Pool{New: func() any { return new([appendBytes]byte) }}
 // fileBytes returns the size up to which a file is continued. It is a fraction of all files, so their number depends little
 // on the state's size. Many stores get fewer files each, because only open files can save a store that was deleted.
 func (a *appender) fileBytes() int64 {
-	files := min(max(int64(openfiles.Tables())/8/a.files.memory.buffers.Stores.Load(), 20), 64)
+	files := min(max(int64(machine.TableFiles())/8/a.files.memory.buffers.Stores.Load(), 20), 64)
 	return min(max(a.listedBytes()/files, a.slack()/4), fileBytesMax)
 }
 

@@ -9,10 +9,10 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/engine/kv/internal/locks"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // fill writes about n keys under "k" to one group.
@@ -28,7 +28,7 @@ func fill(t *testing.T, g group, n int, o PutOptions) {
 
 // A lock that expires behind many other keys must reach its waiter on a follower before those are deleted.
 func TestLockExpiresOutOfTurn(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	const keys, ttl = 80_000, 5 * time.Second
 	acquire := func(ctx context.Context, c *Client) { must(0, must(c.Lock(ctx, "l", time.Minute)).Unlock(ctx)) }
 	watch := func(ctx context.Context, c *Client) {
@@ -51,8 +51,8 @@ func TestLockExpiresOutOfTurn(t *testing.T) {
 				g := must(Local(cluster.Nodes[1]).groupOf("l")).(local)
 				fill(t, g, keys, PutOptions{TTL: ttl})
 				for _, owner := range x.failed {
-					r := locks.Request{Name: []byte("l"), Owner: []byte(owner), TTL: locks.Millis(ttl), EntryTTL: locks.Millis(ttl)}
-					must(do(t.Context(), g, r.Encode(locks.OpAcquire)))
+					r := protocol.LockRequest{Name: []byte("l"), Owner: []byte(owner), TTL: protocol.Millis(ttl), EntryTTL: protocol.Millis(ttl)}
+					must(do(t.Context(), g, r.Encode(protocol.OpAcquire)))
 				}
 				began := time.Now()
 				follower := cluster.Nodes[g.g.Status().Leader%3+1]

@@ -10,22 +10,22 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/notice"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/engine/kv/internal/changes"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
 
 const (
-	attemptTime = notice.AwaitTime + 2*time.Second // after this much silence, a watch tries the next node
-	giveUpTime  = 10 * time.Second                 // a watch fails when its attempts have failed for this long
+	attemptTime = upkeep.NewsWait + 2*time.Second // after this much silence, a watch tries the next node
+	giveUpTime  = 10 * time.Second                // a watch fails when its attempts have failed for this long
 	retryPause  = 50 * time.Millisecond
 )
 
-// A follower reads one group's changes for a watch. Package changes describes how.
+// A follower reads one group's changes for a watch. Package protocol describes how.
 type follower struct {
-	changes.Request
+	protocol.WatchRequest
 	nodes   nodes
 	group   wire.GroupID
 	uuid    string
@@ -85,7 +85,7 @@ func (f *follower) run(ctx context.Context) error {
 				return err
 			}
 			if time.Since(failing) >= giveUpTime && failures >= f.nodes.count() {
-				if !errors.Is(err, notice.ErrFull) {
+				if !errors.Is(err, upkeep.ErrTooManyWatches) {
 					err = fmt.Errorf("no node that reaches a quorum answers: %w", err)
 				}
 				return fmt.Errorf("kv: the watch has ended because %w", err)
@@ -95,12 +95,12 @@ func (f *follower) run(ctx context.Context) error {
 			}
 			continue
 		}
-		if f.uuid != uuid && (f.uuid != "" || f.Slot != changes.Nowhere && !f.started) {
+		if f.uuid != uuid && (f.uuid != "" || f.Slot != protocol.Nowhere && !f.started) {
 			return errRestored
 		}
 		f.uuid, f.started, failures = uuid, true, 0
 		if size := len(a.Changes) + len(a.Page); !f.admit(size) {
-			a = changes.Answer{} // a follower that waits holds no answer
+			a = protocol.WatchAnswer{} // a follower that waits holds no answer
 			f.makeRoom(ctx, size)
 			continue
 		}
@@ -114,7 +114,7 @@ func (f *follower) run(ctx context.Context) error {
 		charged := f.settle(rows)
 		b := batch{f.group, uuid, rows, f.Slot, hasTurn, charged}
 		if f.Listing || f.Skip > 0 {
-			b.slot = changes.Nowhere
+			b.slot = protocol.Nowhere
 		}
 		select {
 		case f.batches <- b:
@@ -141,7 +141,7 @@ func (f *follower) setBudget() {
 }
 
 // ask sends the next query to a node, after waiting for news if there was none.
-func (f *follower) ask(parent context.Context) (a changes.Answer, uuid string, err error) {
+func (f *follower) ask(parent context.Context) (a protocol.WatchAnswer, uuid string, err error) {
 	ctx, cancel := await.WithIdleTimeout(parent, attemptTime)
 	defer cancel()
 	n, err := f.nodes.pick(ctx)
@@ -149,15 +149,15 @@ func (f *follower) ask(parent context.Context) (a changes.Answer, uuid string, e
 		return a, "", err
 	}
 	if n != f.current || f.drained {
-		q := f.Request
+		q := f.WatchRequest
 		if q.Listing { // there is no news to wait for, but a new node must catch up first
-			q.Slot = changes.Nowhere
+			q.Slot = protocol.Nowhere
 		}
-		err = n.await(ctx, f.group, q.Encode(changes.QueryAwait))
+		err = n.await(ctx, f.group, q.Encode(protocol.WatchAwait))
 	}
 	var p []byte
 	if err == nil {
-		p, uuid, err = n.query(ctx, f.group, f.Encode(changes.QueryNext))
+		p, uuid, err = n.query(ctx, f.group, f.Encode(protocol.WatchNext))
 	}
 	switch {
 	case err != nil:
@@ -168,7 +168,7 @@ func (f *follower) ask(parent context.Context) (a changes.Answer, uuid string, e
 	}
 	if f.current = n; err != nil {
 		f.current = nil
-		if parent.Err() == nil && !errors.Is(err, notice.ErrFull) { // the client's other watches use n too
+		if parent.Err() == nil && !errors.Is(err, upkeep.ErrTooManyWatches) { // the client's other watches use n too
 			f.nodes.failed(n)
 		}
 	}
@@ -176,15 +176,15 @@ func (f *follower) ask(parent context.Context) (a changes.Answer, uuid string, e
 }
 
 // advance moves the position past an answer, and returns the rows to deliver.
-func (f *follower) advance(a *changes.Answer) ([]kv.Row, error) {
+func (f *follower) advance(a *protocol.WatchAnswer) ([]kv.Row, error) {
 	switch {
-	case a.Status == changes.Gone:
+	case a.Status == protocol.WatchGone:
 		return nil, errCompacted
-	case a.Status == changes.Lost && f.Slot != changes.Nowhere && a.Slot < f.Slot:
+	case a.Status == protocol.WatchLost && f.Slot != protocol.Nowhere && a.Slot < f.Slot:
 		return nil, errRestored
-	case a.Status == changes.Lost && len(f.Cursor) > 0:
+	case a.Status == protocol.WatchLost && len(f.Cursor) > 0:
 		return nil, ErrBehind
-	case a.Status == changes.Lost:
+	case a.Status == protocol.WatchLost:
 		if !f.Listing {
 			f.Listing, f.Since = true, f.Slot
 		}
@@ -193,7 +193,7 @@ func (f *follower) advance(a *changes.Answer) ([]kv.Row, error) {
 	}
 	was := f.Slot
 	feed, err := decodeChanges(a.Changes)
-	f.Position, f.drained, f.large = a.Position, a.Status == changes.Current, a.Status == changes.More && len(feed.Rows) == 0
+	f.Position, f.drained, f.large = a.Position, a.Status == protocol.WatchCurrent, a.Status == protocol.WatchMore && len(feed.Rows) == 0
 	rows := slices.DeleteFunc(feed.Rows, func(r kv.Row) bool {
 		rest, ok := bytes.CutPrefix(r.Key, f.Prefix)
 		return !ok || f.Listing && bytes.Compare(rest, f.Cursor) >= 0

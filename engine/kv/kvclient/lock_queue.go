@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/clock"
-	"github.com/paxbench/paxbench/engine/internal/notice"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/engine/kv/internal/locks"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/clock"
 )
 
 const (
@@ -34,15 +34,15 @@ type lockRequest struct {
 	turns    chan turn // receives the result of awaitTurn; it is nil unless that is running
 }
 
-// A turn is the answer to locks.QueryState.
+// A turn is the answer to protocol.LockQuery.
 type turn struct {
-	state   locks.State
+	state   protocol.LockState
 	version uint64
 }
 
 // identity returns the fields that all commands and queries have.
-func (r *lockRequest) identity() locks.Request {
-	return locks.Request{Name: []byte(r.name), Owner: r.owner}
+func (r *lockRequest) identity() protocol.LockRequest {
+	return protocol.LockRequest{Name: []byte(r.name), Owner: r.owner}
 }
 
 // step sends one command, and then waits until its turn comes or its entry must be renewed.
@@ -67,9 +67,9 @@ func (r *lockRequest) step(ctx context.Context) (grant, error) {
 		r.turns = nil
 		// A grant lasts as long as the entry that this step's command has renewed, which may be too short. A grant from
 		// before that command has expired, or the command would have found it.
-		if t.state == locks.Granted && t.version > result.Version && r.ttl == entryTTL && got.age() < r.ttl/2 {
+		if t.state == protocol.LockGranted && t.version > result.Version && r.ttl == entryTTL && got.age() < r.ttl/2 {
 			got.token = t.version
-		} else if t.state == locks.Yielding {
+		} else if t.state == protocol.LockYielding {
 			err = await.Sleep(ctx, min(2*latency, entryTTL/6))
 		}
 	case <-time.After(entryTTL/3 - latency):
@@ -78,15 +78,15 @@ func (r *lockRequest) step(ctx context.Context) (grant, error) {
 	return got, err
 }
 
-// acquire sends locks.OpAcquire. Unless it fails, the request holds the lock or is queued.
+// acquire sends protocol.OpAcquire. Unless it fails, the request holds the lock or is queued.
 func (r *lockRequest) acquire(ctx context.Context, entryTTL time.Duration) (kv.Result, error) {
 	req := r.identity()
-	req.TTL = locks.Millis(r.ttl)
+	req.TTL = protocol.Millis(r.ttl)
 	req.Ticket = r.ticket
 	if r.wait {
-		req.EntryTTL = locks.Millis(entryTTL)
+		req.EntryTTL = protocol.Millis(entryTTL)
 	}
-	result, err := do(ctx, r.group, req.Encode(locks.OpAcquire))
+	result, err := do(ctx, r.group, req.Encode(protocol.OpAcquire))
 	switch {
 	case err != nil:
 		r.unknown = r.unknown || engine.MayBeDone(err)
@@ -105,15 +105,15 @@ func (r *lockRequest) acquire(ctx context.Context, entryTTL time.Duration) (kv.R
 // awaitTurn returns when the request is no longer waiting, or ctx ends. It polls while no node lets it wait. The
 // renewals of the entry report a cluster that is unavailable.
 func (r *lockRequest) awaitTurn(ctx context.Context) turn {
-	query := r.identity().Encode(locks.QueryState)
+	query := r.identity().Encode(protocol.LockQuery)
 	for ctx.Err() == nil {
 		p, err := r.askNode(ctx, query)
 		if err != nil && await.Sleep(ctx, retryPause) == nil {
 			p, err = r.group.read(ctx, query)
 		}
-		if err == nil && len(p) > 0 && locks.State(p[0]) != locks.Waiting {
+		if err == nil && len(p) > 0 && protocol.LockState(p[0]) != protocol.LockWaiting {
 			version, _ := binary.Uvarint(p[1:])
-			return turn{locks.State(p[0]), version}
+			return turn{protocol.LockState(p[0]), version}
 		}
 	}
 	return turn{}
@@ -132,7 +132,7 @@ func (r *lockRequest) askNode(parent context.Context, query []byte) (answer []by
 	if err == nil {
 		answer, _, err = n.query(ctx, g, query)
 	}
-	if err != nil && parent.Err() == nil && !errors.Is(err, notice.ErrFull) { // the client's watches use n too
+	if err != nil && parent.Err() == nil && !errors.Is(err, upkeep.ErrTooManyWatches) { // the client's watches use n too
 		r.c.nodes.failed(n)
 	}
 	return answer, err
@@ -145,20 +145,20 @@ func (r *lockRequest) mayHold() bool { return r.accepted || r.unknown }
 func (r *lockRequest) lastCommand(op byte) []byte {
 	req := r.identity()
 	if r.unknown {
-		req.EntryTTL = locks.Millis(barTime)
+		req.EntryTTL = protocol.Millis(barTime)
 	}
 	return req.Encode(op)
 }
 
 // withdraw undoes what the steps may have done. It can be repeated.
 func (r *lockRequest) withdraw(ctx context.Context) error {
-	_, err := do(ctx, r.group, r.lastCommand(locks.OpWithdraw)) // a store that refuses this has refused OpAcquire too
+	_, err := do(ctx, r.group, r.lastCommand(protocol.OpWithdraw)) // a store that refuses this has refused OpAcquire too
 	return err
 }
 
 // release releases the lock if it is still ours.
 func (r *lockRequest) release(ctx context.Context) error {
-	_, err := execute(ctx, r.group, r.lastCommand(locks.OpRelease))
+	_, err := execute(ctx, r.group, r.lastCommand(protocol.OpRelease))
 	if errors.Is(err, ErrMismatch) {
 		return errKeyChanged
 	}

@@ -12,8 +12,8 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
-	"github.com/paxbench/paxbench/engine/internal/notice"
-	"github.com/paxbench/paxbench/internal/base/dns"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/internal/netutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -26,7 +26,7 @@ type nodes interface {
 }
 
 type node interface {
-	// await succeeds only after the node has applied every slot that was chosen before the call. See notice.Await.
+	// await succeeds only after the node has applied every slot that was chosen before the call. See upkeep.AwaitNews.
 	await(ctx context.Context, g wire.GroupID, req []byte) error
 	// query reads the node's own state. It also returns the cluster's UUID, if the node knows it.
 	query(ctx context.Context, g wire.GroupID, req []byte) (answer []byte, uuid string, err error)
@@ -40,7 +40,7 @@ func (localNode) count() int                           { return 1 }
 func (localNode) close()                               {}
 
 func (l localNode) await(ctx context.Context, g wire.GroupID, req []byte) error {
-	return notice.Await(ctx, l.Group(g).Read, req)
+	return upkeep.AwaitNews(ctx, l.Group(g).Read, req)
 }
 
 func (l localNode) query(ctx context.Context, g wire.GroupID, req []byte) ([]byte, string, error) {
@@ -96,7 +96,7 @@ func (r *remoteNodes) pick(ctx context.Context) (node, error) {
 	}
 	addrs := r.addrs()
 	addr := addrs[r.next%len(addrs)]
-	ctx = dns.WithTurn(ctx, r.dials[addr])
+	ctx = netutil.WithTurn(ctx, r.dials[addr])
 	r.dials[addr]++
 	conn, err := client.NodeConfig{Addr: addr, Cluster: r.config.Cluster, TLS: r.config.TLS}.Dial(ctx)
 	if r.next++; err != nil {
@@ -138,7 +138,7 @@ func (n *remoteNode) await(ctx context.Context, g wire.GroupID, req []byte) erro
 	if errors.Is(err, client.ErrInvalid) {
 		return fmt.Errorf("the node has no store to watch, or runs a release before v0.9.0: %w", err)
 	} else if errors.Is(err, client.ErrTooLarge) {
-		return notice.ErrFull
+		return upkeep.ErrTooManyWatches
 	}
 	return err
 }

@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/clock"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/engine/kv/internal/changes"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/clock"
 )
 
 // Errors of writes that have an idempotency key. The write was not executed.
@@ -49,7 +49,7 @@ func clusterTime(ctx context.Context, g group) (time.Time, error) {
 	cached := g.clock()
 	c := cached.Load()
 	for c == nil || time.Duration(clock.Lease()-c.at) > clockReadingLife {
-		p, err := g.read(ctx, []byte{changes.QueryTime})
+		p, err := g.read(ctx, []byte{protocol.QueryTime})
 		seconds, n := binary.Varint(p)
 		switch {
 		case err != nil:

@@ -15,18 +15,17 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/engine/kv/internal/changes"
-	"github.com/paxbench/paxbench/engine/kv/internal/receipts"
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
+	"github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // receipt is the layout of a receipt in the store, in little endian.
 type receipt struct {
-	_    [receipts.TimeAt]byte
+	_    [protocol.ReceiptTimeAt]byte
 	Time int64
-	_    [receipts.Bytes - receipts.TimeAt - 8]byte
+	_    [protocol.ReceiptBytes - protocol.ReceiptTimeAt - 8]byte
 }
 
 // skewed is a store whose node's clock differs from the clients' clock.
@@ -37,7 +36,7 @@ type skewed struct {
 
 func (s skewed) Query(dst, req []byte) ([]byte, error) {
 	p, err := s.KV.Query(dst, req)
-	if err == nil && req[0] == changes.QueryTime {
+	if err == nil && req[0] == protocol.QueryTime {
 		seconds, _ := binary.Varint(p[len(dst):])
 		p = binary.AppendVarint(dst, seconds+int64(s.by.Seconds()))
 	}
@@ -51,7 +50,7 @@ func TestOnceIgnoresClientClock(t *testing.T) {
 	for _, c := range []struct {
 		skew, age time.Duration // of the node's clock, and of the receipts by that clock
 		want      error
-	}{{-24 * time.Hour, 0, ErrOnceBusy}, {24 * time.Hour, 2 * receipts.MinAge * time.Second, nil}} {
+	}{{-24 * time.Hour, 0, ErrOnceBusy}, {24 * time.Hour, 2 * protocol.ReceiptMinAge * time.Second, nil}} {
 		ctx, log := t.Context(), testcluster.Logger(t)
 		cluster := testcluster.New(t, 1, true, func(n testcluster.NodeConfig) (*engine.Node, error) {
 			return engine.Open(engine.Config{Node: n.Node, Cluster: 7, Members: n.Members, Dir: n.Dir, Bootstrap: n.Bootstrap,
@@ -61,7 +60,7 @@ func TestOnceIgnoresClientClock(t *testing.T) {
 		wrong := must(Dial(ctx, client.Config{Cluster: 7, Addrs: []string{cluster.Members[1]}}))
 		defer wrong.Close()
 		sum, other := sha256.Sum256([]byte("id")), receipt{Time: time.Now().Add(c.skew - c.age).Unix()}
-		full := must(binary.Append(nil, binary.LittleEndian, slices.Repeat([]receipt{other}, receipts.Max)))
+		full := must(binary.Append(nil, binary.LittleEndian, slices.Repeat([]receipt{other}, protocol.ReceiptsMax)))
 		must(do(ctx, wrong.groups[0], kv.AppendPut(nil, append([]byte(reserved), sum[16:18]...), full)))
 		if _, err := wrong.Once("id").Put(ctx, "k", nil); !errors.Is(err, c.want) {
 			t.Errorf("the node's clock differs by %v: got %v, want %v", c.skew, err, c.want)
@@ -95,11 +94,11 @@ func (d direct) do(_ context.Context, cmd []byte) ([]byte, error) {
 // is behind must not shorten the life of any receipt.
 func TestOnceSurvivesWrongClocks(t *testing.T) {
 	sum, put := sha256.Sum256([]byte("id")), kv.AppendPut(nil, []byte("k"), nil)
-	for _, future := range []int{0, 1, receipts.Max - 1, receipts.Max} {
+	for _, future := range []int{0, 1, protocol.ReceiptsMax - 1, protocol.ReceiptsMax} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, g := t.Context(), direct{store: kv.New(), level: feature.Highest}
 			busy := func() bool { return must(writeOnce(ctx, g, "id", put)).Status == kv.StatusBusy }
-			list := slices.Repeat([]receipt{{Time: time.Now().Unix()}}, receipts.Max)
+			list := slices.Repeat([]receipt{{Time: time.Now().Unix()}}, protocol.ReceiptsMax)
 			for i := range future {
 				list[i].Time = time.Now().AddDate(1, 0, 0).Unix()
 			}
@@ -130,7 +129,7 @@ func TestLocalOnceUsesClusterTime(t *testing.T) {
 	})
 	c, ctx := Local(cluster.Nodes[1]), t.Context()
 	sum, fresh := sha256.Sum256([]byte("id")), receipt{Time: time.Now().Add(skew).Unix()}
-	full := must(binary.Append(nil, binary.LittleEndian, slices.Repeat([]receipt{fresh}, receipts.Max)))
+	full := must(binary.Append(nil, binary.LittleEndian, slices.Repeat([]receipt{fresh}, protocol.ReceiptsMax)))
 	must(do(ctx, c.groups[0], kv.AppendPut(nil, append([]byte(reserved), sum[16:18]...), full)))
 	if _, err := c.Once("id").Put(ctx, "k", nil); !errors.Is(err, ErrOnceBusy) {
 		t.Errorf("fresh receipts were dropped: %v", err)

@@ -4,20 +4,20 @@ import (
 	"context"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/internal/cleanup"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 // paced is a group whose commands are the steps of a cleanup. Each step restarts the context's idle timeout.
 type paced struct {
 	group
-	pacer *cleanup.Pacer
-	from  []byte // see cleanup.Header
+	pacer *upkeep.Pacer
+	from  []byte // see upkeep.Header
 }
 
-func newPacer() *cleanup.Pacer {
+func newPacer() *upkeep.Pacer {
 	began := time.Now()
-	return &cleanup.Pacer{Now: func() time.Duration { return time.Since(began) }}
+	return &upkeep.Pacer{Now: func() time.Duration { return time.Since(began) }}
 }
 
 func (p paced) do(ctx context.Context, cmd []byte) ([]byte, error) {

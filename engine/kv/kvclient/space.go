@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/cleanup"
+	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/await"
+	"github.com/paxbench/paxbench/internal/hidden"
 )
 
 // Compact purges the deleted keys and frees their space. It works in short steps, and returns the number of keys that
@@ -32,7 +32,7 @@ func (c *Client) Compact(ctx context.Context) (purged uint64, err error) {
 }
 
 // compact stops after the given number of keys, so that it does not chase those that are being deleted meanwhile.
-func compact(ctx context.Context, g group, pacer *cleanup.Pacer, deleted uint64) (purged uint64, err error) {
+func compact(ctx context.Context, g group, pacer *upkeep.Pacer, deleted uint64) (purged uint64, err error) {
 	pacer.Begin()
 	for {
 		r, err := execute(ctx, paced{group: g, pacer: pacer}, kv.AppendCompact(nil))
@@ -85,7 +85,7 @@ type leading struct{ local }
 func (l leading) do(ctx context.Context, cmd []byte) ([]byte, error) { return l.g.Propose(ctx, cmd) }
 
 // maintain applies p, which has the group's share of the quota.
-func maintain(ctx context.Context, g leading, pacer *cleanup.Pacer, p Policy) (err error) {
+func maintain(ctx context.Context, g leading, pacer *upkeep.Pacer, p Policy) (err error) {
 	s := g.g.StateSize()
 	quota := p.Quota
 	if *hidden.Get(&p.keepQuota) {

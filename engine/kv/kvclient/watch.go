@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/kv/internal/changes"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/engine/kv/internal/protocol"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -118,7 +118,7 @@ func (c *Client) WatchFrom(ctx context.Context, prefix, position string) iter.Se
 			f := &follower{nodes: c.nodes, group: wire.GroupID(i + 1), uuid: uuid, batches: batches, turn: turn,
 				budget: uint64(watchPageBytes/len(slots) + 1), memory: memory}
 			f.Slot, f.Prefix = slot, []byte(prefix)
-			slots[i] = changes.Nowhere
+			slots[i] = protocol.Nowhere
 			running.Go(func() { cancel(f.run(ctx)) })
 		}
 		news, marked := true, time.Time{}
@@ -140,7 +140,7 @@ func (c *Client) WatchFrom(ctx context.Context, prefix, position string) iter.Se
 				<-turn
 			}
 			uuid, slots[b.group-1] = max(uuid, b.uuid), b.slot // a new cluster has no UUID at first
-			if (news || time.Since(marked) >= heartbeat) && !slices.Contains(slots, changes.Nowhere) && ctx.Err() == nil {
+			if (news || time.Since(marked) >= heartbeat) && !slices.Contains(slots, protocol.Nowhere) && ctx.Err() == nil {
 				if !yield(Event{Position: formatPosition(uuid, slots)}, nil) {
 					return
 				}
@@ -162,7 +162,7 @@ func formatPosition(uuid string, slots []wire.Slot) string {
 func parsePosition(position string, groups int) (uuid string, slots []wire.Slot, err error) {
 	parts := strings.Split(position, ".")
 	for i := range groups {
-		n := uint64(changes.Nowhere)
+		n := uint64(protocol.Nowhere)
 		if position != "" && len(parts) == groups+1 {
 			n, err = strconv.ParseUint(parts[i+1], 10, 63)
 		}

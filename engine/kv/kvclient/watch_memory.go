@@ -6,8 +6,8 @@ import (
 	"unsafe"
 
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/base/budget"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/internal/hidden"
 )
 
 // watchPages lets the HTTP API charge the watches of a Client made by Local to the node's memory budget.

@@ -15,9 +15,9 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -55,7 +55,7 @@ func (m *mirror) note(t *testing.T, e Entry) {
 // Watches must end with exactly the store's state, and never go back, whether they read fast or slowly, or resume at
 // changing nodes. Meanwhile keys of all sizes are written, deleted, purged and expire.
 func TestWatchesEndWithTheState(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	inVirtualTime(t, func(t *testing.T, cluster *testcluster.Cluster[*engine.Node]) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var watches sync.WaitGroup

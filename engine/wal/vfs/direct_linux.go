@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/paxbench/paxbench/internal/base/huge"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // directFile writes to a file with direct I/O (O_DIRECT), using a separate file descriptor. The zero value means that
@@ -27,7 +27,7 @@ type directFile struct {
 // instead of page by page.
 const (
 	bounceMin = 256 << 10
-	bounceMax = huge.PageBytes
+	bounceMax = machine.HugePageBytes
 )
 
 // bounces holds idle bounce buffers, so that the log's next segment can reuse the buffer of the previous one.
@@ -132,7 +132,7 @@ func (d *directFile) grow(end int64) {
 		return
 	}
 	if size == bounceMax {
-		d.bounce = huge.Page()
+		d.bounce = machine.HugePage()
 		return
 	}
 	raw := make([]byte, bounceMin+bounceAlign)

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"os"
 
-	"github.com/paxbench/paxbench/engine/internal/transient"
+	"github.com/paxbench/paxbench/internal/fileutil"
 )
 
 // This file holds the operations that let a node work on a full disk. Each is optional for a file system.
@@ -42,6 +42,6 @@ func Stored(f File, p []byte, off int64) bool {
 
 // IsFull reports whether err means that the disk or a quota is full.
 func IsFull(err error) bool {
-	cause := transient.Of(err)
-	return cause == transient.Disk || cause == transient.Quota
+	cause := fileutil.ShortageOf(err)
+	return cause == fileutil.DiskFull || cause == fileutil.QuotaExceeded
 }

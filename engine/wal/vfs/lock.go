@@ -9,7 +9,7 @@ import (
 	"os"
 	"strconv"
 
-	"github.com/paxbench/paxbench/internal/base/owner"
+	"github.com/paxbench/paxbench/internal/fileutil"
 	"golang.org/x/sys/unix"
 )
 
@@ -17,7 +17,7 @@ type osLock struct{ f *os.File }
 
 // Lock uses flock. The kernel releases the lock when the process exits, so a crash leaves nothing to clean up.
 func (osFS) Lock(name string) (io.Closer, error) {
-	f, err := owner.OpenFile(name, os.O_RDWR|os.O_CREATE, fileMode)
+	f, err := fileutil.OpenAsOwner(name, os.O_RDWR|os.O_CREATE, fileMode)
 	if err != nil {
 		return nil, err
 	}

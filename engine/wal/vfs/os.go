@@ -6,8 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/paxbench/paxbench/engine/internal/unlink"
-	"github.com/paxbench/paxbench/internal/base/owner"
+	"github.com/paxbench/paxbench/internal/fileutil"
 )
 
 // OS returns the operating system's file system.
@@ -35,7 +34,7 @@ func (osFS) MkdirAll(dir string) error {
 		}
 		missing = append(missing, d)
 	}
-	if err := owner.MkdirAll(dir, dirMode); err != nil {
+	if err := fileutil.MkdirAllAsOwner(dir, dirMode); err != nil {
 		return err
 	}
 	for _, d := range missing {
@@ -65,11 +64,11 @@ func (s osFS) Create(name string) (File, error) {
 func (s osFS) Open(name string) (File, error)   { return openFile(name, os.O_RDWR, s.direct) }
 func (osFS) OpenRead(name string) (File, error) { return openFile(name, os.O_RDONLY, false) }
 func (osFS) Rename(from, to string) error       { return os.Rename(from, to) }
-func (osFS) Remove(name string) error           { return unlink.InSteps(name) }
+func (osFS) Remove(name string) error           { return fileutil.RemoveInSteps(name) }
 func (osFS) SyncDir(dir string) error           { return syncDir(dir) }
 
 func openFile(name string, flag int, direct bool) (File, error) {
-	f, err := owner.OpenFile(name, flag, fileMode)
+	f, err := fileutil.OpenAsOwner(name, flag, fileMode)
 	if err != nil {
 		return nil, err
 	}

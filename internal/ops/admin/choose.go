@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/paxbench/paxbench/internal/adminapi/census"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// This file applies the rule of package census to the answers of a survey. Only the nodes that the targets' own clusters
+// This file applies the rule of adminapi.Census to the answers of a survey. Only the nodes that the targets' own clusters
 // report are asked. Otherwise one stray node at a member's address could lead to a larger cluster that the caller never
 // meant.
 
@@ -20,9 +20,9 @@ func (all Conns) of(uuid string) Conns {
 }
 
 // Census returns the answers for deciding which cluster is the real one. A node without a UUID counts for no cluster.
-func (all Conns) Census() (answers census.Census) {
+func (all Conns) Census() (answers adminapi.Census) {
 	for _, c := range all.of("") {
-		answers = append(answers, census.Answer{Node: c.Node, UUID: c.Founding, Members: c.Members,
+		answers = append(answers, adminapi.CensusAnswer{Node: c.Node, UUID: c.Founding, Members: c.Members,
 			Leads: c.Leader == c.Node, Target: c.Target})
 	}
 	return answers

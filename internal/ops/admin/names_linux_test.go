@@ -11,14 +11,14 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/base/dns"
+	"github.com/paxbench/paxbench/internal/netutil"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
 
 func init() {
-	system := dns.System
-	dns.System = func(ctx context.Context, host string) ([]netip.Addr, error) {
+	system := netutil.System
+	netutil.System = func(ctx context.Context, host string) ([]netip.Addr, error) {
 		if host == "all.test" {
 			return []netip.Addr{netip.MustParseAddr("127.0.0.2"), netip.MustParseAddr("127.0.0.1")}, nil
 		}

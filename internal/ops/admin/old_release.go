@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/internal/feature"
 )
 
 // ErrOldRelease is the error of a node whose answers this build could misread.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/base/feature"
+	"github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/base/dns"
+	"github.com/paxbench/paxbench/internal/netutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -21,7 +21,7 @@ type Surveyor struct {
 	uuid  string
 }
 
-// Bind chooses a cluster by the rule of package census, or returns an ErrSeveralClusters. From then on the surveyor stays
+// Bind chooses a cluster by the rule of adminapi.Census, or returns an ErrSeveralClusters. From then on the surveyor stays
 // with that cluster, however many of its nodes fail.
 func (v *Surveyor) Bind(conns Conns) error {
 	if all := conns.Census(); !v.bound && !all.Certain(all.Largest()) {
@@ -35,7 +35,7 @@ func (v *Surveyor) Bind(conns Conns) error {
 // concurrent use.
 func (v *Surveyor) expandTargets(ctx context.Context) {
 	if !v.bound {
-		v.Addrs = dns.Expand(ctx, v.Addrs)
+		v.Addrs = netutil.Expand(ctx, v.Addrs)
 	}
 }
 

@@ -10,12 +10,12 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/base/await"
-	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/internal/remedy"
+	"github.com/paxbench/paxbench/internal/units"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -31,7 +31,7 @@ var errDiverged = errors.New("the replicas differ, and no majority of the member
 // soundSources returns the sources that have the same state as a majority of the members. If the states cannot be
 // compared, it says so, and returns all sources.
 func (t *groupTransfer) soundSources(ctx context.Context, p readPoint) (admin.Conns, error) {
-	var best health.Agreement
+	var best adminapi.Agreement
 	for attempt, more := 0, true; attempt < compareAttempts && more && !best.Content && ctx.Err() == nil; attempt++ {
 		statuses, at := t.statuses(ctx, p)
 		voters := votersOf(p, statuses)
@@ -44,7 +44,7 @@ func (t *groupTransfer) soundSources(ctx context.Context, p readPoint) (admin.Co
 			statuses, at = t.statuses(ctx, p)
 			at += (at - min(at, before)) * wire.Slot(1+attempt)
 		}
-		var a health.Agreement
+		var a adminapi.Agreement
 		if a, more = t.compare(ctx, at, statuses, voters); a.Sound != nil && (best.Sides == nil || a.Content) ||
 			a.Sides != nil {
 			best = a
@@ -104,13 +104,13 @@ func votersOf(p readPoint, statuses map[*admin.Conn]*engine.Status) map[wire.Nod
 
 // compare asks the sources for their digests of slot at. more reports whether another attempt may get more of them.
 func (t *groupTransfer) compare(ctx context.Context, at wire.Slot, statuses map[*admin.Conn]*engine.Status,
-	voters map[wire.NodeID]bool) (a health.Agreement, more bool) {
+	voters map[wire.NodeID]bool) (a adminapi.Agreement, more bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wait sync.WaitGroup
 	defer wait.Wait()
 	defer cancel()
 	type answer struct {
-		health.Digest
+		adminapi.Digest
 		node  wire.NodeID
 		final bool
 	}
@@ -122,11 +122,11 @@ func (t *groupTransfer) compare(ctx context.Context, at wire.Slot, statuses map[
 	for s, status := range statuses {
 		wait.Go(func() {
 			// The running hash counts if the node has no digest of that slot.
-			x := answer{health.Digest{Slot: status.Applied, Hash: status.StateHash}, s.Node, true}
+			x := answer{adminapi.Digest{Slot: status.Applied, Hash: status.StateHash}, s.Node, true}
 			content := status.StateHash != "" || status.Busy != ""
 			if content || byResults {
-				var d health.Digest
-				err := t.await(ctx, s, fmt.Sprint(health.DigestOp, at), status.SnapshotProgress, &d)
+				var d adminapi.Digest
+				err := t.await(ctx, s, fmt.Sprint(adminapi.DigestOp, at), status.SnapshotProgress, &d)
 				x.final = d.Content != "" || !content && d.Slot == at || errors.Is(err, client.ErrInvalid)
 				if err == nil {
 					x.Digest = d
@@ -135,7 +135,7 @@ func (t *groupTransfer) compare(ctx context.Context, at wire.Slot, statuses map[
 			answers <- x
 		})
 	}
-	digests := map[wire.NodeID]health.Digest{}
+	digests := map[wire.NodeID]adminapi.Digest{}
 	var enough <-chan time.Time
 	for range statuses {
 		select {
@@ -148,7 +148,7 @@ func (t *groupTransfer) compare(ctx context.Context, at wire.Slot, statuses map[
 			if x.Slot == at {
 				digests[x.node] = x.Digest
 			}
-			a = health.Agree(digests, voters)
+			a = adminapi.Agree(digests, voters)
 			if (a.Content || onlyResults && a.Sound != nil) && enough == nil {
 				enough = time.After(max(compareGrace, time.Since(begun)))
 			}

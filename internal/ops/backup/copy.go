@@ -14,9 +14,9 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/internal/adminapi/backupfile"
-	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/offline"
 	"github.com/paxbench/paxbench/internal/ops/admin"
+	"github.com/paxbench/paxbench/internal/units"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -32,7 +32,7 @@ func Write(ctx context.Context, nodes admin.Nodes, out io.Writer, warnf func(str
 		dial:  func(ctx context.Context) (admin.Conns, error) { return dial(ctx, nodes) },
 		warnf: warnf, stall: backupStall, quorumWait: electionWait,
 	}
-	return c.copyAll(ctx, backupfile.NewWriter(out))
+	return c.copyAll(ctx, offline.NewBackupWriter(out))
 }
 
 // copier downloads the groups of a running cluster.
@@ -47,7 +47,7 @@ type copier struct {
 }
 
 // copyAll writes every group to w, and ends the archive.
-func (c *copier) copyAll(ctx context.Context, w *backupfile.Writer) error {
+func (c *copier) copyAll(ctx context.Context, w *offline.BackupWriter) error {
 	defer c.disconnect()
 	groups := 1
 	for g := 1; g <= groups; g++ {
@@ -124,7 +124,7 @@ func (c *copier) readPoint(ctx context.Context, g wire.GroupID) (p readPoint, er
 type groupTransfer struct {
 	*copier
 	group wire.GroupID
-	w     *backupfile.Writer
+	w     *offline.BackupWriter
 
 	limit time.Duration // how long to wait without progress; doubles in each round
 	slow  bool          // in this round, a node answered, but showed no progress with its snapshot

@@ -17,8 +17,8 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/internal/adminapi/backupfile"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
+	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/offline"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -53,7 +53,7 @@ func (n *fakeNode) QueryOf(_ context.Context, g wire.GroupID, _ []byte, mode wir
 }
 
 func (n *fakeNode) AdminOf(ctx context.Context, g wire.GroupID, op string) ([]byte, error) {
-	if strings.HasPrefix(op, health.DigestOp) {
+	if strings.HasPrefix(op, adminapi.DigestOp) {
 		return nil, client.ErrInvalid
 	}
 	next := op == "backup next"
@@ -119,8 +119,8 @@ func copyFakesWith(ctx context.Context, t *testing.T, mode string, nodes []fakeN
 		return sources, nil
 	}
 	var file bytes.Buffer
-	err := c.copyAll(ctx, backupfile.NewWriter(&file))
-	backups, files, _, unpackErr := backupfile.Extract(&file, t.TempDir(), 2)
+	err := c.copyAll(ctx, offline.NewBackupWriter(&file))
+	backups, files, _, unpackErr := offline.ExtractBackup(&file, t.TempDir(), 2)
 	if err != nil {
 		if unpackErr == nil {
 			t.Error("a failed backup looks complete")

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // TestPlantedBackup turns on a deliberate bug that makes backup skip the quorum check. A backup of two fake followers

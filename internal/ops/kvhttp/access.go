@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/engine/transport/certs"
-	"github.com/paxbench/paxbench/internal/base/dns"
+	"github.com/paxbench/paxbench/internal/netutil"
 )
 
 func forbidden(format string, args ...any) error {
@@ -59,7 +59,7 @@ func (h *Handler) checkHost(r *http.Request) error {
 	same := func(name string) bool {
 		return strings.EqualFold(strings.TrimSuffix(name, "."), strings.TrimSuffix(host, "."))
 	}
-	if r.TLS != nil || !isName || dns.IsLoopback(net.JoinHostPort(host, "0")) || slices.ContainsFunc(h.hosts, same) {
+	if r.TLS != nil || !isName || netutil.IsLoopback(net.JoinHostPort(host, "0")) || slices.ContainsFunc(h.hosts, same) {
 		return nil
 	}
 	return forbidden("the host name %.100q is refused, because it may belong to a web page: use an IP address or "+

@@ -5,14 +5,14 @@ import (
 	"net/http"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/internal/base/budget"
-	"github.com/paxbench/paxbench/internal/base/hidden"
-	"github.com/paxbench/paxbench/internal/base/openfiles"
+	"github.com/paxbench/paxbench/internal/budget"
+	"github.com/paxbench/paxbench/internal/hidden"
+	"github.com/paxbench/paxbench/internal/machine"
 )
 
 // watchesMax leaves connections for other requests, because a watch keeps its own for good.
 func (h *Handler) watchesMax() int32 {
-	return int32(min(budget.Scale(4096, hidden.In(h.node).Total), openfiles.Available()/2))
+	return int32(min(budget.Scale(4096, hidden.In(h.node).Total), machine.FilesAvailable()/2))
 }
 
 // EndWatches ends all watches, and refuses new ones. A server that stops calls it, because a watch never finishes.

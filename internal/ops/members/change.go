@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/internal/adminapi/reconfig"
-	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/internal/ops/admin"
+	"github.com/paxbench/paxbench/internal/units"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -21,7 +21,7 @@ import (
 // safe to interrupt: running the same command again skips the groups that already have the change.
 type groupsChange struct {
 	c       *Cluster
-	ch      reconfig.Change
+	ch      adminapi.ChangeMembers
 	leaders leaderFinder
 	report  func(format string, args ...any)
 	groups  int // the number of groups to change; 0 until it is known
@@ -72,7 +72,7 @@ func (c *Cluster) apply(ctx, first context.Context, report func(string, ...any))
 	defer func() { s.leaders.opened.Close() }()
 	answer := &Answer{SchemaVersion: 1}
 	var err error
-	if s.ch, err = reconfig.Parse(c.change); err == nil {
+	if s.ch, err = adminapi.ParseChange(c.change); err == nil {
 		err = c.checkAddress(first, cmp.Or(s.ch.Add, s.ch.Move))
 	}
 	if err == nil {
@@ -85,7 +85,7 @@ func (c *Cluster) apply(ctx, first context.Context, report func(string, ...any))
 		answer, _ = s.leaders.c.list(ctx)
 		answer.Groups = s.groups
 	} else if err == nil {
-		var l *reconfig.Listing
+		var l *adminapi.MemberList
 		if l, err = s.change(first, c.group()); l != nil {
 			answer.Node, answer.Leader = l.Node, l.Leader
 			for _, m := range l.Configurations {
@@ -171,10 +171,10 @@ func (s *groupsChange) changeTogether(ctx context.Context, groups []wire.GroupID
 }
 
 // change applies the change to group g, and returns the last listing that it saw.
-func (s *groupsChange) change(ctx context.Context, g wire.GroupID) (*reconfig.Listing, error) {
+func (s *groupsChange) change(ctx context.Context, g wire.GroupID) (*adminapi.MemberList, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.c.Timeout)
 	defer cancel()
-	r, err := reconfig.Ensure(ctx, s.ch, func(ctx context.Context) (*reconfig.Listing, error) {
+	r, err := adminapi.EnsureMembers(ctx, s.ch, func(ctx context.Context) (*adminapi.MemberList, error) {
 		l, err := s.leaders.find(ctx, g)
 		due := int64((time.Since(s.begun) - firstProgress + nextProgress) / nextProgress)
 		if ctx.Err() == nil && s.reported.Swap(due) < due {
@@ -190,17 +190,17 @@ func (s *groupsChange) change(ctx context.Context, g wire.GroupID) (*reconfig.Li
 	case err != nil:
 	case !r.Unchanged:
 		s.changed.Store(true)
-	case (s.groups > 1 || s.c.Ensure) && s.couldBeEarlier(r.Listing):
+	case (s.groups > 1 || s.c.Ensure) && s.couldBeEarlier(r.MemberList):
 		s.earlier.Store(true)
 	}
 	if err == nil {
 		s.done.Add(1)
 	}
-	return r.Listing, err
+	return r.MemberList, err
 }
 
 // progress says what the change of group g is waiting for. l is nil if no node answers.
-func (s *groupsChange) progress(ctx context.Context, g wire.GroupID, l *reconfig.Listing) (text string) {
+func (s *groupsChange) progress(ctx context.Context, g wire.GroupID, l *adminapi.MemberList) (text string) {
 	if s.groups > 1 {
 		text = fmt.Sprintf("done in %d of %d groups; group %d: ", s.done.Load(), s.groups, g)
 	}
@@ -254,7 +254,7 @@ func (s *groupsChange) inEffect() error {
 
 // couldBeEarlier is called for a group that is already in the requested state. It reports whether an earlier command
 // may have put it there, as opposed to the group having always been that way.
-func (s *groupsChange) couldBeEarlier(l *reconfig.Listing) bool {
+func (s *groupsChange) couldBeEarlier(l *adminapi.MemberList) bool {
 	id := max(s.ch.Add.Node, s.ch.Promote, s.ch.Remove)
 	initial := slices.Contains(l.Initial, id)
 	if s.ch.Remove == 0 {

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/paxbench/paxbench/engine/client"
-	"github.com/paxbench/paxbench/internal/adminapi/reconfig"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -24,9 +24,9 @@ type leaderFinder struct {
 	opened admin.Conns                 // the connections to close at the end; another group may still wait on one
 }
 
-// find implements reconfig.Find for group g. It starts with the node that it found last, which probably leads other
+// find implements adminapi.FindMember for group g. It starts with the node that it found last, which probably leads other
 // groups too and knows who leads this one, so that a hung member does not delay the search.
-func (f *leaderFinder) find(ctx context.Context, g wire.GroupID) (*reconfig.Listing, error) {
+func (f *leaderFinder) find(ctx context.Context, g wire.GroupID) (*adminapi.MemberList, error) {
 	f.mu.Lock()
 	c, nodes, id := f.c, maps.Clone(f.nodes), f.last
 	f.mu.Unlock()
@@ -54,8 +54,8 @@ func (f *leaderFinder) find(ctx context.Context, g wire.GroupID) (*reconfig.List
 }
 
 // list asks node n for its listing of group g, and learns from the outcome.
-func (f *leaderFinder) list(ctx context.Context, g wire.GroupID, n *admin.Conn) (*reconfig.Listing, error) {
-	l, err := reconfig.List(ctx, n.Node, func(ctx context.Context, op string) ([]byte, error) {
+func (f *leaderFinder) list(ctx context.Context, g wire.GroupID, n *admin.Conn) (*adminapi.MemberList, error) {
+	l, err := adminapi.ListMembers(ctx, n.Node, func(ctx context.Context, op string) ([]byte, error) {
 		body, err := n.AdminOf(ctx, g, op)
 		if errors.Is(err, client.ErrForbidden) || errors.Is(err, client.ErrTooLarge) {
 			err = fmt.Errorf("%w: %w", client.ErrInvalid, err)

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/internal/adminapi/reconfig"
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -116,7 +116,7 @@ func (c *Cluster) list(ctx context.Context) (*Answer, error) {
 	}
 	body, err := node.AdminOf(ctx, c.group(), "members")
 	if err != nil {
-		return answer, reconfig.Reason(body, err)
+		return answer, adminapi.ChangeReason(body, err)
 	}
 	if err := json.Unmarshal(body, answer); err != nil {
 		return answer, fmt.Errorf("node %d sent the invalid response %.100q: %w", node.Node, body, err)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
-	"github.com/paxbench/paxbench/internal/adminapi/reconfig"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -51,7 +51,7 @@ func (c *Cluster) Transfer(ctx context.Context, to wire.NodeID) (string, error) 
 				err = fmt.Errorf("node %d has not become the leader within --timeout %s, but still may; 'paxbench status' "+
 					"shows who leads", to, c.Timeout)
 			default:
-				err = reconfig.Reason(body, err)
+				err = adminapi.ChangeReason(body, err)
 			}
 		}
 		if !retry(ctx, err, &why) {

@@ -3,7 +3,7 @@ package nodeconfig
 import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/internal/adminapi/triage"
+	"github.com/paxbench/paxbench/internal/offline"
 	"github.com/paxbench/paxbench/internal/remedy"
 )
 
@@ -12,6 +12,6 @@ func Explain(err error, c NodeConfig) error {
 	var config engine.Config
 	_ = c.Settings.protocol(&config) // invalid settings leave the defaults
 	core := paxos.Config{Mode: config.Mode, Learn: config.Learn, Auxiliary: config.Auxiliary}
-	return triage.Explain(err, remedy.Flags{Dir: c.Dir, Peers: len(c.Peers), Unattended: c.Unattended && !c.Rejoin,
+	return offline.Explain(err, remedy.Flags{Dir: c.Dir, Peers: len(c.Peers), Unattended: c.Unattended && !c.Rejoin,
 		Join: c.Join, AcceptTornTail: c.AcceptTornTail, FixedMembers: core.Fixed() != ""}, c.Examine)
 }

@@ -18,9 +18,9 @@ import (
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/base/hidden"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/internal/faultdisk"
+	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -203,11 +203,11 @@ func (c NodeConfig) stretchLog() bool {
 
 // Open starts a benchmark's replica in this process.
 func (c NodeConfig) Open(logger *slog.Logger) (*engine.Node, error) {
-	return Serve(c, health.Command{Benchmark: true}, logger)
+	return Serve(c, adminapi.Command{Benchmark: true}, logger)
 }
 
 // Serve is like NodeConfig.Open, for a node whose reports include those of the serve command.
-func Serve(c NodeConfig, command health.Command, logger *slog.Logger) (*engine.Node, error) {
+func Serve(c NodeConfig, command adminapi.Command, logger *slog.Logger) (*engine.Node, error) {
 	machine, err := c.Settings.stateMachine()
 	if err != nil {
 		return nil, err

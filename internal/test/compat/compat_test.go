@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 var update = flag.Bool("update", false, "promise what the manual shows today, and clear the breaks")
@@ -26,7 +26,7 @@ const (
 
 // A refactoring can remove or change a name that no test uses, but users' programs do.
 func TestPromises(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	promised := entries(read(t, "promised.txt"))
 	names := goNames(t)
 	others := slices.Concat(commandsAndMetrics(t), routes(t), jsonFields(t))

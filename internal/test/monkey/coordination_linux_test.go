@@ -18,8 +18,8 @@ import (
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
-	"github.com/paxbench/paxbench/internal/base/feature"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/feature"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 var faultCount = flag.Int("monkey.faults", 9, "number of faults in TestCoordination")
@@ -28,7 +28,7 @@ var faultCount = flag.Int("monkey.faults", 9, "number of faults in TestCoordinat
 // loop, clients make conditional writes and transactions on keys that expire, and watches follow those keys. Holders
 // must not overlap, tokens must rise, the history must be linearizable, and the watches must end with the store's state.
 func TestCoordination(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	s := newSite(t, builds{tested: program})
 	defer func() {
 		if s.close(); s.failure != nil {

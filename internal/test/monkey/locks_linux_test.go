@@ -11,9 +11,8 @@ import (
 
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
-	"github.com/paxbench/paxbench/internal/base/feature"
-	"github.com/paxbench/paxbench/internal/test/testlong"
-	"github.com/paxbench/paxbench/internal/test/testrelease"
+	"github.com/paxbench/paxbench/internal/feature"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -59,8 +58,8 @@ func (s *site) awaitStoreLevel(level uint64) {
 // Holders of the last release and of this build compete for a lock while the cluster is upgraded.
 // They must exclude each other, and each build must get the lock at each level.
 func TestMixedLockHoldersAtLength(t *testing.T) {
-	testlong.Only(t)
-	binaries := []string{testrelease.Build(t, testrelease.Last), program}
+	testutil.Long(t)
+	binaries := []string{testutil.BuildRelease(t, testutil.Last), program}
 	levels := []uint64{feature.Lowest, feature.Highest}
 	s := newSite(t, builds{tested: program})
 	defer func() {

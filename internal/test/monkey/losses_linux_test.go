@@ -9,13 +9,13 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestLossesAtLength makes a voter lose data 100 times, in clusters whose members keep changing. No loss may need an operator,
 // or lose a write.
 func TestLossesAtLength(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	for cluster := range uint64(10) {
 		t.Run(fmt.Sprint(cluster), func(t *testing.T) {
 			t.Parallel()

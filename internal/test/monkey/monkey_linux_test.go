@@ -12,9 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/test/testbin"
-	"github.com/paxbench/paxbench/internal/test/testlong"
-	"github.com/paxbench/paxbench/internal/test/testrelease"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 var (
@@ -29,7 +27,7 @@ var program string
 
 func TestMain(m *testing.M) {
 	flag.DurationVar(&patient, "monkey.deadline", patient, "time after which the cluster counts as stuck")
-	testbin.Main(m, &program)
+	testutil.MainWithBinary(m, &program)
 }
 
 // fixedSequences are what 'make check' runs. They are not seeds, because a new kind of step changes what a seed generates.
@@ -64,10 +62,10 @@ func chosenSequences(t *testing.T) (all []sequence, first uint64) {
 
 // TestMonkey runs sequences of operator actions and mistakes. The package comment lists what it checks.
 func TestMonkey(t *testing.T) {
-	testlong.Only(t)
-	b := builds{tested: program, release: testrelease.Build(t, testrelease.Last)}
+	testutil.Long(t)
+	b := builds{tested: program, release: testutil.BuildRelease(t, testutil.Last)}
 	if *commit != "" {
-		b.tested = testrelease.Build(t, *commit)
+		b.tested = testutil.BuildRelease(t, *commit)
 	}
 	if *given != "" {
 		steps, err := parseSequence(*given)

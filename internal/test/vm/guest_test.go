@@ -16,8 +16,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/base/child"
-	"github.com/paxbench/paxbench/internal/test/testbin"
+	"github.com/paxbench/paxbench/internal/child"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // program is the path of this tree's paxbench command.
@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 	if *port != "" {
 		log.Fatal(serveAgent(*port))
 	}
-	testbin.Main(m, &program)
+	testutil.MainWithBinary(m, &program)
 }
 
 func check(t *testing.T, err error) {

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/test/testrelease"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // systemImage returns the paths of the guest's kernel and root file system, which .ci/vm-image has built.
@@ -27,10 +27,10 @@ func programImage(t *testing.T, paxbench string) string {
 	check(t, err)
 	tree := t.TempDir()
 	check(t, os.Chmod(tree, 0o755))
-	testrelease.Run(t, ".", "install", agent, filepath.Join(tree, "agent"))
-	testrelease.Run(t, ".", "install", paxbench, filepath.Join(tree, "paxbench"))
-	testrelease.Run(t, ".", "install", "testdata/init", "../../../deploy/paxbench.service", tree)
+	testutil.Run(t, ".", "install", agent, filepath.Join(tree, "agent"))
+	testutil.Run(t, ".", "install", paxbench, filepath.Join(tree, "paxbench"))
+	testutil.Run(t, ".", "install", "testdata/init", "../../../deploy/paxbench.service", tree)
 	image := filepath.Join(t.TempDir(), "programs.ext4")
-	testrelease.Run(t, ".", "mkfs.ext4", "-qF", "-d", tree, image, "512M")
+	testutil.Run(t, ".", "mkfs.ext4", "-qF", "-d", tree, image, "512M")
 	return image
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/test/testrelease"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 const (
@@ -79,7 +79,7 @@ func TestUnitSurvivesSlowReaders(t *testing.T) {
 		}
 	})
 	t.Run("control", func(t *testing.T) {
-		s := startService(t, testrelease.Build(t, unboundedRelease))
+		s := startService(t, testutil.BuildRelease(t, unboundedRelease))
 		s.stallReaders()
 		s.checkControlKilled()
 	})
@@ -105,7 +105,7 @@ func TestUnitSurvivesUploads(t *testing.T) {
 		}
 	})
 	t.Run("control", func(t *testing.T) {
-		s := startService(t, testrelease.Build(t, unboundedRelease))
+		s := startService(t, testutil.BuildRelease(t, unboundedRelease))
 		upload(s)
 		s.checkControlKilled()
 	})

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/base/await"
+	"github.com/paxbench/paxbench/internal/await"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/units"
 )
 
 // This file measures the part filled. A fill takes minutes, so each system has one cluster for all rounds. A cluster is

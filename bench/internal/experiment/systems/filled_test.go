@@ -10,12 +10,12 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/proxy"
 	"github.com/paxbench/paxbench/bench/result"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // The part must get through suspensions and a restart, measure exactly its writes, and tell reads from writes.
 func TestKnownFilled(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	r, _ := measureKnown(t, &Plan{Overwrites: 300, Slice: 200 * time.Millisecond}, nil, proxy.Network{})
 	f := r.Filled[0]
 	const fill, measured = 20, 300 * 20

@@ -21,7 +21,7 @@ import (
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/system"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // These tests measure a system whose behavior is known, through its adapter program, a generator process and real node
@@ -186,7 +186,7 @@ func measureKnown(t *testing.T, p *Plan, options map[string]string, network prox
 // TestKnownLoads checks that each caller has its own client except in the packed variant, and that no figure is better
 // than the system can be.
 func TestKnownLoads(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	r, run := measureKnown(t, &Plan{Outstanding: []int{8, Callers}, Variants: Variants, Slice: 300 * time.Millisecond,
 		Long: 1500 * time.Millisecond}, map[string]string{"exclusive": "true"}, proxy.Network{})
 	c, long := &r.Curves[0], &r.LongRuns[0]
@@ -236,7 +236,7 @@ func TestKnownCondition(t *testing.T) {
 // TestKnownOutage checks that the report shows the outage and the writes that keep failing after it, and that run,
 // failover and systems give the same figure.
 func TestKnownOutage(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	const down = 5 * time.Second
 	r, run := measureKnown(t, &Plan{Faults: []string{"kill"}, Rate: 200, Down: down}, nil, proxy.Network{})
 	o, f := r.Outages[0], &run.Faults[0]

@@ -17,7 +17,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/system"
 	"github.com/paxbench/paxbench/bench/systems/internal/login"
-	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/units"
 )
 
 // Every write adds a revision to the database, and a cluster that exceeds its quota refuses the writes of all its users

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/system"
-	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/units"
 )
 
 // Options returns the shared options, followed by more.

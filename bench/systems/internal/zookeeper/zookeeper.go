@@ -24,7 +24,7 @@ import (
 
 	"github.com/paxbench/paxbench/bench/system"
 	"github.com/paxbench/paxbench/bench/systems/internal/login"
-	"github.com/paxbench/paxbench/internal/base/units"
+	"github.com/paxbench/paxbench/internal/units"
 )
 
 // The indexes of a node's addresses.

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/paxbench/paxbench/wire/plant"
+	"github.com/paxbench/paxbench/internal/plant"
 )
 
 // The -plant flag lets a subprocess run a test with a bug enabled.

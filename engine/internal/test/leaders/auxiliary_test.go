@@ -9,14 +9,14 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // TestAuxiliary checks that an auxiliary node never leads or serves clients, writes almost nothing while the main nodes
 // are up, keeps the cluster available when one is down, and cannot be restarted as a main node.
 func TestAuxiliary(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := rig.NewCluster(t, 3, true, func(c *engine.Config) { c.Auxiliary = []wire.NodeID{3} })
 	defer c.Close()
 	for range 20 {

@@ -10,14 +10,14 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // TestQuietGroupsLeaveTheLog checks that quiet groups release old log segments. Otherwise a busy group would eventually
 // fill the disk.
 func TestQuietGroupsLeaveTheLog(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	synctest.Test(t, testQuietGroupsLeaveTheLog)
 }
 

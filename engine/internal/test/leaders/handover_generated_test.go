@@ -16,7 +16,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -26,7 +26,7 @@ var handoverScenarios = flag.Int("scenarios", 0, "number of scenarios that TestH
 // disturbance, the rule may cost the mean write at most a tenth plus 5 ms, which is the gain that it ignores.
 func TestHandoverLeavesWritesNoSlower(t *testing.T) {
 	count := *handoverScenarios
-	if count == 0 && testlong.Enabled() {
+	if count == 0 && testutil.LongEnabled() {
 		count = 40
 	}
 	var seeds []uint64

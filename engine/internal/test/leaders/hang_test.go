@@ -11,7 +11,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -46,7 +46,7 @@ func (m hangingStore) Commit(mark string) (string, error) {
 // cases, no unapplied slots pile up to reveal the hang. Another node must take over even if the group was quiescent,
 // and the hung node must report that it is not ready.
 func TestHungLeaderStepsDown(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	for _, groups := range []int{1, 6} {
 		for _, call := range []string{"Apply", "Query", "Commit"} {
 			t.Run(fmt.Sprint(call, groups), rig.Virtual(func(t *testing.T) {

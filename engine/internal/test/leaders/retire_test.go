@@ -12,7 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -88,7 +88,7 @@ func TestCloseTransfersQuiescentGroups(t *testing.T) {
 // call of Close may wait for a successor that has stopped.
 func TestSeveralNodesCloseTogether(t *testing.T) {
 	gaps := []int{0, 1, 4}
-	if testlong.Enabled() {
+	if testutil.LongEnabled() {
 		gaps = []int{0, 1, 2, 3, 4, 5, 6, 7}
 	}
 	for _, gap := range gaps {

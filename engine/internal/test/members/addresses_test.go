@@ -15,7 +15,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -59,7 +59,7 @@ func joins(c *rig.Cluster, knows wire.NodeID) (addr string) {
 // TestJoinWithoutLeaderAddress checks that a node can join without knowing the leader's address, that a mistyped
 // address does not break a later attempt, and that another member's address is rejected immediately.
 func TestJoinWithoutLeaderAddress(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := rig.NewCluster(t, 3, true, nil)
 	c.Propose("a")
 	leader := c.Leader()
@@ -89,7 +89,7 @@ func TestJoinWithoutLeaderAddress(t *testing.T) {
 // TestMemberMoves checks that members can move to a new address and back, that a mistyped address does not disconnect a
 // working member, and that new addresses survive log trimming and restarts.
 func TestMemberMoves(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := rig.NewCluster(t, 3, true, func(cfg *engine.Config) { cfg.SnapshotBytes, cfg.RetainBytes = 4<<10, 1 })
 	c.Propose("a")
 	if err := c.Add(4); err != nil {
@@ -174,7 +174,7 @@ func TestMemberMoves(t *testing.T) {
 // TestInitialMembersMoveByConfig checks that initial members can be moved by restarting every node with new
 // Config.Members, even though the log has their old addresses.
 func TestInitialMembersMoveByConfig(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := rig.NewCluster(t, 3, true, nil)
 	c.Propose("a")
 	if err := c.Add(4); err != nil { // this change writes the initial members' addresses to the log
@@ -253,7 +253,7 @@ func TestRemovedFollower(t *testing.T) {
 // TestTooManyHaveMoved checks that Config.PeerAddrs revives a cluster in which so many members have moved that no
 // leader can be elected.
 func TestTooManyHaveMoved(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := rig.NewCluster(t, 1, true, nil)
 	c.Propose("a")
 	addr := joins(c, 1)

@@ -17,7 +17,7 @@ import (
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -35,7 +35,7 @@ func differences(n *engine.Node) (all string) {
 // could be lost. That node and its peers must reject each other with a message that names both values. Restarting the
 // node with the right setting must be enough to repair it.
 func TestWrongSettingIsRefused(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	for _, test := range []struct {
 		setting, wrong, right string
 		edit                  func(*engine.Config)
@@ -86,7 +86,7 @@ func TestWrongSettingIsRefused(t *testing.T) {
 // they would change the meaning of its votes. It must still accept an equivalent way of writing the same quorum sizes,
 // and a new lease duration.
 func TestSettingsAreKept(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	edit := func(*engine.Config) {}
 	c := rig.NewCluster(t, 3, true, func(c *engine.Config) { c.StateMachineName = "tally"; edit(c) })
 	c.Propose("a")
@@ -169,7 +169,7 @@ func TestJoinNeedsTheSameName(t *testing.T) {
 // TestExplicitMajorityGrows configures quorums of two in a cluster of three, and then adds a fourth node. The quorums
 // must grow to remain a majority. Otherwise two of the four nodes could choose a value that the other two never see.
 func TestExplicitMajorityGrows(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := rig.NewCluster(t, 3, true, func(c *engine.Config) {
 		if c.Node == 1 {
 			c.Quorums = paxos.Quorums{Prepare: 2, Accept: 2}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
@@ -156,17 +156,17 @@ func TestOutvotedNodeStops(t *testing.T) {
 			c.Must(err)
 			c.expectCount("1", 2, 3)
 		}
-		expectDiverged(t, "Wait", c.awaitFailure(1), recovery.OutvotedFile)
+		expectDiverged(t, "Wait", c.awaitFailure(1), datadir.OutvotedFile)
 		for _, c.rejoin = range []bool{true, false} {
 			_, err := c.Open(1, false, nil)
 			expectDiverged(t, "Open", err, "refound")
 		}
-		marker := filepath.Join(c.DirOf(1), recovery.OutvotedFile)
+		marker := filepath.Join(c.DirOf(1), datadir.OutvotedFile)
 		c.Must(os.Remove(marker))
 		if got, err := c.Start(1).Group(1).Read(t.Context(), []byte("new")); err == nil {
 			t.Fatalf("without the marker, the wrong build answers %q", got)
 		}
-		expectDiverged(t, "Wait", c.awaitFailure(1), recovery.OutvotedFile)
+		expectDiverged(t, "Wait", c.awaitFailure(1), datadir.OutvotedFile)
 		c.Must(os.Remove(marker))
 		c.extra[1] = 0
 		c.Start(1)
@@ -241,7 +241,7 @@ func TestNoMajorityRefuses(t *testing.T) {
 		c.Must(os.RemoveAll(c.DirOf(1)))
 		c.rejoin = true // its build is still wrong, so only a copy of the leader's state can match
 		c.Start(1)
-		expectDiverged(t, "Wait", c.awaitFailure(3), recovery.OutvotedFile)
+		expectDiverged(t, "Wait", c.awaitFailure(3), datadir.OutvotedFile)
 		c.expectCount("1", 1, 2)
 		_, err = c.Nodes[1].Group(1).Do(t.Context(), []byte("old"))
 		c.Must(err)

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 )
 
@@ -25,7 +25,7 @@ func TestRepairsOutlastRestarts(t *testing.T) {
 		c.ReviewRepair(n, pattern)
 	}
 	review(corrupted(c, 3), "wal/*.lost")
-	review(emptied(c, 3), recovery.RepairedVotes)
+	review(emptied(c, 3), datadir.RepairedVotes)
 	if found := rig.Parts(resume(c, c.Halt(1))).Checkup.Repairs.Found(); found != nil {
 		t.Errorf("an intact node reports %v", found)
 	}

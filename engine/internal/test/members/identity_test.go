@@ -18,7 +18,7 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -57,7 +57,7 @@ func awaitRecovered(c *rig.Cluster, n *engine.Node) {
 // TestEmptiedJoinedNode wipes the directory of node 4, which joined while node 3 was down. Node 3 cannot know that node
 // 4 has lost votes, so node 4 must ignore it. When node 4 meets a member that does know, it must report the loss.
 func TestEmptiedJoinedNode(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	rig.ForBothStores(t, testEmptiedJoinedNode)
 }
 
@@ -87,7 +87,7 @@ func testEmptiedJoinedNode(t *testing.T, store func(*engine.Config)) {
 // copy made before the cluster grew. Each time, the node must stop and refuse to start again, and the real cluster must
 // keep working.
 func TestSecondClusterStops(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := rig.NewCluster(t, 1, true, nil)
 	c.AwaitUUID()
 	cfg := c.Halt(1)
@@ -154,7 +154,7 @@ func testCopyRecovers(t *testing.T, store func(*engine.Config)) {
 // TestRollbackPastAllPeers puts back a snapshot of a voter's volume, after every other member that it lists was replaced.
 // The new members refuse the node, and it never dials them. It must recover all the same.
 func TestRollbackPastAllPeers(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := rig.NewCluster(t, 3, true, nil)
 	c.AwaitUUID()
 	cfg := c.Halt(1)
@@ -238,7 +238,7 @@ func TestNoVouchingForAnOlderDirectory(t *testing.T) {
 // TestCopyAdoptsVotes starts two members on copies of running nodes, which rules out an ordinary recovery. A copy
 // may lack votes that only the member that is down has, so the node must not vote without it, even after a restart.
 func TestCopyAdoptsVotes(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := rig.NewCluster(t, 5, true, nil)
 	c.AwaitUUID()
 	cfg, other, down := copied(c, c.Halt(2)), copied(c, c.Halt(3)), c.Halt(1)
@@ -266,7 +266,7 @@ func TestCopyAdoptsVotes(t *testing.T) {
 // Four of five nodes are put back to copies from a clean stop. They confirm each other, but only the fifth has the later
 // write, so they must wait for it however long it takes.
 func TestCopiesWaitForTheLastMember(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := rig.NewCluster(t, 5, true, nil)
 	c.AwaitUUID()
 	var originals, copies []engine.Config
@@ -325,7 +325,7 @@ func testRemovedNodeIsTold(t *testing.T, store func(*engine.Config)) {
 // TestRecoveryBesideDistantReplicaID checks that a member can recover in a cluster with nodes 1 to 3 and read replica
 // 10. The unused IDs 4 to 9 must not be mistaken for former voters.
 func TestRecoveryBesideDistantReplicaID(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := rig.NewCluster(t, 3, true, nil)
 	c.AwaitUUID()
 	c.Must(c.Join(10, paxos.Change{ReadReplica: true}))

@@ -17,7 +17,7 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -36,7 +36,7 @@ func memberIDs(n *engine.Node) (ids []wire.NodeID) {
 // lost and that the new nodes agree on the membership. It uses real logs and TCP, and new nodes catch up from
 // snapshots.
 func TestEveryNodeReplaced(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	c := rig.NewCluster(t, 3, true, func(cfg *engine.Config) {
 		cfg.SnapshotBytes, cfg.RetainBytes, cfg.SegmentBytes = 16<<10, 1, 64<<10
 	})
@@ -117,7 +117,7 @@ func TestEveryNodeReplaced(t *testing.T) {
 // TestMembersRecovered checks that a membership change, including the new node's address, survives a restart from the
 // log and from a snapshot.
 func TestMembersRecovered(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	rig.ForBothStores(t, testMembersRecovered)
 }
 
@@ -183,7 +183,7 @@ func testMembersRecovered(t *testing.T, store func(*engine.Config)) {
 
 // TestChangeRefused checks that impossible membership changes fail with the right kind of error.
 func TestChangeRefused(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := rig.NewCluster(t, 3, true, nil)
 	c.Propose("a")
 	leader := c.Leader()

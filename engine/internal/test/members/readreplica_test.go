@@ -12,13 +12,13 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestReadReplica checks that a read replica catches up and answers stale reads, but never leads or counts toward a
 // quorum until it is promoted.
 func TestReadReplica(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	rig.ForBothStores(t, testReadReplica)
 }
 

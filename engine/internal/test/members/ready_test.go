@@ -8,13 +8,13 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestReadyWaitsForReplay checks that a restarted node is not ready until it has applied its log, however short the log
 // is. A rolling restart would otherwise leave no node that can answer a client.
 func TestReadyWaitsForReplay(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	rig.WithBothStores(t, testReadyWaitsForReplay)
 }
 

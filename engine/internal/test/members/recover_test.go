@@ -9,12 +9,12 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -43,7 +43,7 @@ func diverged(c *rig.Cluster, id wire.NodeID) (engine.Config, string) {
 	c.Must(err)
 	cfg := c.Halt(id)
 	cfg.Unattended = true
-	c.Must(os.WriteFile(filepath.Join(cfg.Dir, recovery.DivergedFile), nil, 0o600))
+	c.Must(os.WriteFile(filepath.Join(cfg.Dir, datadir.DivergedFile), nil, 0o600))
 	names, err := filepath.Glob(filepath.Join(rig.Settings(&cfg).SnapDir(), "snap-*"))
 	c.Must(err)
 	return cfg, names[len(names)-1]
@@ -59,7 +59,7 @@ func expectKept(c *rig.Cluster, cmd string) {
 
 // A voter must come back by itself after any loss, even if the other members in its settings have all been replaced.
 func TestRecoveryAfterMembershipChanges(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	rig.ForBothStores(t, func(t *testing.T, store func(*engine.Config)) {
 		c := rig.NewCluster(t, 3, true, store)
 		c.AwaitUUID()
@@ -97,7 +97,7 @@ func TestRecoveryAfterMembershipChanges(t *testing.T) {
 // A node that gets a new disk and a new address at once cannot recover until its peers know that address. The move must
 // therefore not wait for the recovery.
 func TestRecoveringNodeMoves(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	for name, lose := range map[string]func(*rig.Cluster, wire.NodeID) engine.Config{
 		"emptied":   emptied,
 		"corrupted": corrupted,
@@ -122,7 +122,7 @@ func TestRecoveringNodeMoves(t *testing.T) {
 
 // If the cluster has no leader, other logs may be damaged too. The node must then leave its log in place for 'wal repair'.
 func TestDamagedLogStaysWithoutLeader(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := rig.NewCluster(t, 3, true, nil)
 	c.AwaitUUID()
 	c.Propose("a")
@@ -137,7 +137,7 @@ func TestDamagedLogStaysWithoutLeader(t *testing.T) {
 
 // Moving two directories, one after the other, must not need a member that is down.
 func TestMoveWithMemberDown(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := rig.NewCluster(t, 5, true, nil)
 	c.AwaitUUID()
 	c.Propose("a")

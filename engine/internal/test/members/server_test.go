@@ -9,14 +9,14 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // TestMembersAdmin checks the "members" admin operation. A rejection must have the right status so that tools know
 // whether to retry, and success must be reported only once the change is in effect.
 func TestMembersAdmin(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	patient := func(cfg *engine.Config) { cfg.ElectionTicks = 100 } // avoid leader changes, which would make outcomes unknown
 	c := rig.NewCluster(t, 3, true, patient)
 	c.Propose("a")

@@ -15,7 +15,7 @@ import (
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -209,7 +209,7 @@ func TestTLSMoves(t *testing.T) {
 
 // TestTLSRenewed checks that a node picks up a renewed certificate from disk without a restart.
 func TestTLSRenewed(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	a := rig.NewAuthority(t)
 	client := a.Holds(certs.Identity{Role: certs.Read}, time.Hour)
 	c := rig.NewCluster(t, 1, true, func(c *engine.Config) { c.TLS = a.Holds(certs.Identity{Node: c.Node}, 3*time.Second) })

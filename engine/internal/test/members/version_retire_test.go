@@ -17,7 +17,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -84,7 +84,7 @@ func TestRetireVersion(t *testing.T) {
 
 // The peers still have the old log. An empty node that cannot execute it must get a snapshot, also once they have restarted.
 func TestRetiredVersionAndEmptyNodes(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	for _, mode := range []paxos.Mode{paxos.ModeMulti, paxos.ModeBasic, paxos.ModeFast} {
 		t.Run(mode.String(), func(t *testing.T) {
 			rig.WithBothStores(t, func(t *testing.T, store func(*engine.Config)) {

@@ -22,7 +22,7 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -376,7 +376,7 @@ func TestOlderBuildStops(t *testing.T) {
 // TestVersionsAtRandom restarts nodes with other builds and holds, at any moment of a rise. No build may execute a version
 // that it lacks, the replicas must agree, and the cluster must reach the last version once every node has it.
 func TestVersionsAtRandom(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	seed := rand.Uint64()
 	t.Log("seed", seed)
 	run := func(t *testing.T, tcp bool, steps int) {

@@ -15,9 +15,9 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/base/ports"
-	"github.com/paxbench/paxbench/internal/ops/inherit"
+	"github.com/paxbench/paxbench/internal/netutil"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
+	"github.com/paxbench/paxbench/internal/ops/serve"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -43,7 +43,7 @@ func load(t *testing.T, dir string) *stored {
 		network: transport.NewLoopback(1), nodes: map[wire.NodeID]*engine.Node{}}
 	readJSON(t, filepath.Join(dir, factsFile), &c.facts)
 	for id := range slices.Max(c.Nodes) {
-		port, err := ports.ReservePort()
+		port, err := netutil.ReservePort()
 		check(t, err)
 		t.Cleanup(port.Release)
 		c.addrs[id+1] = port.Addr
@@ -86,14 +86,14 @@ func (c *stored) serve(id wire.NodeID) (*engine.Node, error) {
 		Peers: maps.Clone(c.addrs), PeerAddrs: maps.Clone(c.addrs), // the log has the ports of the release's nodes
 	}
 	maps.DeleteFunc(config.Peers, func(peer wire.NodeID, _ string) bool { return peer != id && int(peer) > c.Initial })
-	start, err := inherit.Begin(config, false, givenFlags(c.Flags), c.log)
+	start, err := serve.Begin(config, false, givenFlags(c.Flags), c.log)
 	if err != nil {
 		return nil, err
 	}
 	return start.Open(config, false, c.log)
 }
 
-// givenFlags implements inherit.Flags for a node that inherits nothing.
+// givenFlags implements serve.Flags for a node that inherits nothing.
 type givenFlags map[string]string
 
 func (f givenFlags) Given(string) bool        { return true }

@@ -16,14 +16,13 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/paxbench/paxbench/internal/test/testbin"
-	"github.com/paxbench/paxbench/internal/test/testrelease"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // program is the path of today's paxbench command.
 var program string
 
-func TestMain(m *testing.M) { testbin.Main(m, &program) }
+func TestMain(m *testing.M) { testutil.MainWithBinary(m, &program) }
 
 // betweenReleases lists commits that have written formats which no release writes: the last one before read replicas, and
 // the first one with them.
@@ -56,9 +55,9 @@ func TestReleased(t *testing.T) {
 			}
 		})
 	}
-	commits := slices.Concat(testrelease.Commits, betweenReleases)
+	commits := slices.Concat(testutil.Releases, betweenReleases)
 	if testing.Short() {
-		commits = []string{testrelease.Last}
+		commits = []string{testutil.Last}
 	}
 	for _, commit := range commits {
 		root := t.TempDir()
@@ -69,7 +68,7 @@ func TestReleased(t *testing.T) {
 		for name, first := range since {
 			path := filepath.Join(root, name)
 			if _, err := os.Stat(path); err != nil {
-				if slices.Index(testrelease.Commits, commit) >= slices.Index(testrelease.Commits, first) {
+				if slices.Index(testutil.Releases, commit) >= slices.Index(testutil.Releases, first) {
 					t.Errorf("%s lacks the sample %s", commit, name)
 				}
 				continue

@@ -10,14 +10,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/internal/test/testlong"
-	"github.com/paxbench/paxbench/wire/plant"
+	"github.com/paxbench/paxbench/internal/plant"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestReleasedNextWireVersion reruns a part of TestReleased with wire.Version incremented. Changing the network protocol's
 // version must not make released logs unreadable.
 func TestReleasedNextWireVersion(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	frame, err := filepath.Abs("../../../../wire/frame.go")
 	if err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -34,7 +34,7 @@ func (o *outcomes) CommandDone(r *engine.CommandResult) {
 // TestGoKeepsOrderAndResults checks that commands from one goroutine are executed once and in order, and get their own
 // results, even when they span several full blocks.
 func TestGoKeepsOrderAndResults(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	synctest.Test(t, testGoKeepsOrderAndResults)
 }
 

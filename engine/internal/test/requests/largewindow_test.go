@@ -8,14 +8,14 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestLeaderLossWithWindowOfLargeBatches stops the leader while it has the maximum number of 1 MiB batches in flight,
 // and checks that a new leader is elected. A follower's promise to the candidate contains all those batches, so it is
 // larger than the send queue. It must be delivered nevertheless.
 func TestLeaderLossWithWindowOfLargeBatches(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	c := rig.NewCluster(t, 3, true, func(c *engine.Config) {
 		c.NewStateMachine = fake.NewNull
 		c.SegmentBytes = 0

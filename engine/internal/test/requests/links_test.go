@@ -16,7 +16,7 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -188,7 +188,7 @@ func TestSlowFollower(t *testing.T) {
 // takes minutes, and far more log than the leader usually keeps. If the leader trims it, the follower needs one snapshot
 // after another.
 func TestCatchUpFinishes(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, leader := linkCluster(t, rig.Shaped(10*rig.Mbit, 50*time.Millisecond), 6<<20, func(c *engine.Config) {
 			c.SnapshotBytes, c.RetainBytes = 256<<10, 64<<10

@@ -16,7 +16,7 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -90,7 +90,7 @@ func queryAt(t *testing.T, n *engine.Node, key string) (answer string) {
 // must be executed, even if two of them compete for one slot. Within a session, the identical proposals are retries and
 // must be executed only once.
 func TestEqualBatches(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	for _, mode := range []paxos.Mode{paxos.ModeBasic, paxos.ModeFast} {
 		t.Run(mode.String(), rig.Virtual(func(t *testing.T) { equalBatches(t, mode) }))
 	}
@@ -155,7 +155,7 @@ func equalBatches(t *testing.T, mode paxos.Mode) {
 // TestProposerDies checks that the other nodes complete the slots that a stopped proposer left open, and that the
 // proposer catches up after a restart.
 func TestProposerDies(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	for _, mode := range []paxos.Mode{paxos.ModeBasic, paxos.ModeFast} {
 		t.Run(mode.String(), rig.Virtual(func(t *testing.T) { proposerDies(t, mode) }))
 	}

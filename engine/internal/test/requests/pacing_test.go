@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -28,7 +28,7 @@ type gridShape struct {
 // leaves that suits one machine shows here as a cell in which writes wait. CPU time is free in virtual time;
 // TestBusyGroupsKeepOneSlotInFlight covers the other case. With -v, the test prints each cell.
 func TestPacingGrid(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	const us = time.Microsecond
 	for i, shape := range []gridShape{
 		{"3 nodes", 3, 1, nil},
@@ -41,7 +41,7 @@ func TestPacingGrid(t *testing.T) {
 			for k, sync := range []time.Duration{50 * us, 1000 * us, 5000 * us, 20_000 * us} {
 				// The sample has one cell of each shape, and covers every round trip and every sync time.
 				sampled := j == i%4 && k == (i+2)%4
-				if !sampled && !testlong.Enabled() {
+				if !sampled && !testutil.LongEnabled() {
 					continue
 				}
 				t.Run(fmt.Sprint(shape.name, "/", roundTrip, "/", sync), rig.Virtual(func(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -42,7 +42,7 @@ func withPages(size int) func(*engine.Config) {
 // TestLargeResultsArrive checks that no result is dropped when many Group.Go commands return large results. The engine
 // must put few enough commands in each slot, including the first, to stay within ResultsBytesMax.
 func TestLargeResultsArrive(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	synctest.Test(t, testLargeResultsArrive)
 }
 
@@ -79,7 +79,7 @@ func testLargeResultsArrive(t *testing.T) {
 // TestResultsBeyondTheBound checks that a replica survives a block with huge results, both when first applying it and
 // after a restart, and that the client gets ErrResultLost.
 func TestResultsBeyondTheBound(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	synctest.Test(t, testResultsBeyondTheBound)
 }
 
@@ -119,7 +119,7 @@ func testResultsBeyondTheBound(t *testing.T) {
 // TestLargeResultsOfSessions checks that every session gets its result, even if the results together exceed
 // ResultsBytesMax.
 func TestLargeResultsOfSessions(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	synctest.Test(t, testLargeResultsOfSessions)
 }
 
@@ -157,7 +157,7 @@ func testLargeResultsOfSessions(t *testing.T) {
 
 // Concurrent calls share a block. One result that is too large must not cost the other callers theirs.
 func TestLargeResultCostsOthersNothing(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	rig.WithBothStores(t, func(t *testing.T, store func(*engine.Config)) {
 		c := rig.NewCluster(t, 3, false, func(c *engine.Config) { store(c); c.Window = 1 })
 		c.Net.SetFault(transport.Fault{DelayMin: time.Millisecond, DelayMax: time.Millisecond})

@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -60,7 +60,7 @@ func testWindowFollowsTheDisk(t *testing.T) {
 // TestWindowOverANetwork checks the limit on slots in flight (the window) on a slow network. With free CPUs, it must
 // be what the network holds, for full batches and for small ones.
 func TestWindowOverANetwork(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	synctest.Test(t, testWindowOverANetwork)
 }
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/identity"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
@@ -90,7 +90,7 @@ func changeOnce(g *engine.Group, ch paxos.Change) error {
 
 // SavedIdentity reads the identity file in dir. It returns the zero value if that fails.
 func SavedIdentity(dir string) identity.Saved {
-	saved, _ := identity.ReadSaved(vfs.OS(), filepath.Join(dir, recovery.IdentityFile))
+	saved, _ := identity.ReadSaved(vfs.OS(), filepath.Join(dir, datadir.IdentityFile))
 	return saved
 }
 

@@ -14,13 +14,13 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 )
 
 // TestBackupWaitsForSlot requests a backup at a slot that the node has not applied yet. The node must wait for that
 // slot instead of sending its older state.
 func TestBackupWaitsForSlot(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	rig.ForBothStores(t, testBackupWaitsForSlot)
 }
 
@@ -53,7 +53,7 @@ func testBackupWaitsForSlot(t *testing.T, store func(*engine.Config)) {
 // TestBackupFromJoinedNode checks that a backup taken from a read replica lists the cluster's initial members, although
 // the replica joined later. A restore keeps the quorum settings only if its members match that list.
 func TestBackupFromJoinedNode(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := rig.NewCluster(t, 3, true, nil)
 	c.Propose("a")
 	c.Must(c.Join(4, paxos.Change{ReadReplica: true}))

@@ -19,7 +19,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -116,7 +116,7 @@ func testPartitionedLeader(t *testing.T, store func(*engine.Config)) {
 // TestPowerLossOfTheCluster checks that acknowledged commands survive a simultaneous power loss on all nodes, for every
 // way in which a disk can lose unsynced data (docs/reference/faults.md F12, F23).
 func TestPowerLossOfTheCluster(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	rig.ForBothStores(t, testPowerLossOfTheCluster)
 }
 
@@ -156,7 +156,7 @@ func testPowerLossOfTheCluster(t *testing.T, store func(*engine.Config)) {
 // TestFullDisk checks that a node survives a full disk. A leader must step down, the node must reject commands and
 // report the reason, and it must resume when space is available (docs/reference/faults.md F15).
 func TestFullDisk(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	fails := func(errno syscall.Errno) func(op vfs.Op) error {
 		return func(op vfs.Op) error {
 			if op.Kind == "writev" || op.Kind == "preallocate" || op.Kind == "create" {
@@ -308,7 +308,7 @@ func TestAllDisksSlow(t *testing.T) {
 // build that handles the command must find it in the log.
 func TestPanicInApplyEndsTheProcess(t *testing.T) {
 	const child = "TEST_PANIC_DIR"
-	testlong.Slow(t)
+	testutil.Slow(t)
 	rig.ForBothStores(t, func(t *testing.T, store func(*engine.Config)) {
 		dir, panics := os.LookupEnv(child)
 		if !panics {

@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -42,7 +42,7 @@ func TestFirstStartCutShort(t *testing.T) {
 // TestUnattended checks that an unattended node that lost its log or its directory recovers before it votes again, and
 // that a single node with an empty directory starts only with Bootstrap.
 func TestUnattended(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := rig.NewCluster(t, 3, true, func(cfg *engine.Config) {
 		cfg.Bootstrap, cfg.Unattended = false, true
 		cfg.SnapshotBytes, cfg.RetainBytes = 1<<10, 1

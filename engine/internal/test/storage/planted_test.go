@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
+	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/wire/plant"
 )
 
 // TestPlanted checks that the scenario of TestDamagedSnapshotsAreReplaced can detect a bug. It enables a deliberate bug

@@ -9,14 +9,14 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -48,7 +48,7 @@ func planOf(from ...string) string {
 // TestRefoundingOfTwoBootstraps checks that the directories of two clusters with the same ID and members are not
 // merged. That must also hold for copies without the identity file, and for clusters without a UUID.
 func TestRefoundingOfTwoBootstraps(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	for _, tcp := range []bool{true, false} { // without TCP, there is no handshake and no UUID
 		var dirs []string
 		for i, command := range []string{"old", "new"} {
@@ -64,7 +64,7 @@ func TestRefoundingOfTwoBootstraps(t *testing.T) {
 			dirs = append(dirs, c.DirOf(wire.NodeID(i+1)))
 		}
 		want := map[bool]string{true: "their cluster UUIDs are", false: "different values in slot"}[tcp]
-		for _, from := range [][]string{dirs, {dirs[0], copyDir(t, dirs[1], recovery.IdentityFile)}} {
+		for _, from := range [][]string{dirs, {dirs[0], copyDir(t, dirs[1], datadir.IdentityFile)}} {
 			if got := planOf(from...); !strings.Contains(got, "from different clusters") || !strings.Contains(got, want) {
 				t.Errorf("want %q, got %q", want, got)
 			}
@@ -116,7 +116,7 @@ func TestRefoundingOfDoubtfulDirectories(t *testing.T) {
 	}
 	for dir, want := range map[string]string{
 		damaged: "torn or damaged", older: "older copy", c.DirOf(2): "remembers it on a different data directory",
-		copyDir(t, c.DirOf(2), recovery.IdentityFile): "holds no votes",
+		copyDir(t, c.DirOf(2), datadir.IdentityFile): "holds no votes",
 	} {
 		if got := planOf(dir, c.DirOf(3)); !strings.Contains(got, want) {
 			t.Errorf("want %q, got %q", want, got)

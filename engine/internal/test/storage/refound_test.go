@@ -14,14 +14,14 @@ import (
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // TestRefounding checks that a cluster recovered from surviving nodes has all their data, ends the old sessions, and
 // can restart and grow.
 func TestRefounding(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	rig.ForBothStores(t, testRefounding)
 }
 
@@ -114,7 +114,7 @@ func TestRefoundingPlan(t *testing.T) {
 // changes. It covers two cases: the only survivor joined later and has an incomplete Config.Members, and the only
 // survivor voted for a change that was never chosen.
 func TestRefoundingOfChangedMembers(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	plan := func(c *rig.Cluster, id wire.NodeID) *engine.Refounding {
 		p, err := engine.PlanRefounding(engine.RefoundConfig{From: []string{filepath.Join(c.Dir, fmt.Sprint(id))},
 			Dir: t.TempDir()})

@@ -9,12 +9,12 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -114,8 +114,8 @@ func addToGroups(c *rig.Cluster, id wire.NodeID, readReplica bool, addr string, 
 // TestOldUUIDsStayAway recovers a cluster twice, so that its data holds two earlier UUIDs, and then restarts it and adds
 // a node. A node that took an earlier UUID, even briefly, would accept the old cluster's nodes and refuse its own.
 func TestOldUUIDsStayAway(t *testing.T) {
-	testlong.Only(t)
-	bare := []string{recovery.IdentityFile, "descriptor"} // ba983e5 wrote neither file
+	testutil.Long(t)
+	bare := []string{datadir.IdentityFile, "descriptor"} // ba983e5 wrote neither file
 	for name, c := range map[string]struct {
 		snapshotBytes       int64
 		backup, readReplica bool
@@ -156,7 +156,7 @@ func TestOldUUIDsStayAway(t *testing.T) {
 // TestJoinBesideOldCluster adds a node at the address of an old member, which a survivor of the old cluster keeps
 // dialing. The new node must take neither the UUID nor the settings of the survivor, although it meets that one first.
 func TestJoinBesideOldCluster(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	c := rig.NewCluster(t, 3, true, refusing(t, 1<<30, nil))
 	old := useGroups(c)
 	c.Stop(2)

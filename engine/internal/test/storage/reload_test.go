@@ -15,7 +15,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -78,7 +78,7 @@ func evicted(c *rig.Cluster) {
 // TestCatchUpFromDisk checks that a follower that missed evicted slots catches up from the log on disk, and gets a
 // snapshot only if that log is corrupt or unreadable.
 func TestCatchUpFromDisk(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	var tries atomic.Int32
 	for name, x := range map[string]struct {
 		spoil    func([]byte) error
@@ -112,7 +112,7 @@ func TestCatchUpFromDisk(t *testing.T) {
 // TestSubscribeFromDisk checks that a subscriber receives evicted slots from disk, and gets a *TrimmedError instead of
 // hanging if they cannot be read.
 func TestSubscribeFromDisk(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	synctest.Test(t, testSubscribeFromDisk)
 }
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/numbering"
-	"github.com/paxbench/paxbench/engine/internal/recovery"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/diskkv"
@@ -87,7 +87,7 @@ func TestNumbersRiseAcrossRecoveries(t *testing.T) {
 				}
 			})
 			now := time.Now().AddDate(0, 0, -7*test.nodes*4)
-			sys := recovery.OS
+			sys := datadir.OS
 			sys.Jump = func(last wire.Slot) wire.Slot { return numbering.Jump(now, last) }
 			restore := func(b rig.SavedBackup) {
 				c.StopAll()
@@ -140,7 +140,7 @@ func TestNumbersRiseAcrossRefound(t *testing.T) {
 // restoreAhead restores a stopped node on a machine whose clock is ahead by the given time.
 func restoreAhead(c *rig.Cluster, b rig.SavedBackup, id wire.NodeID, ahead time.Duration) {
 	c.T.Helper()
-	sys := recovery.OS
+	sys := datadir.OS
 	sys.Jump = func(last wire.Slot) wire.Slot { return numbering.Jump(time.Now().Add(ahead), last) }
 	p, err := sys.PlanRestore(engine.RefoundConfig{Dir: c.DirOf(id), Node: id, Members: c.Members}, b.Groups, b.Files)
 	c.Must(err)
@@ -198,7 +198,7 @@ func TestRestoreWithClockAhead(t *testing.T) {
 func TestRestoreRefusesUnsetClock(t *testing.T) {
 	c := rig.NewCluster(t, 1, true, nil)
 	b := c.BackUp("old")
-	sys := recovery.OS
+	sys := datadir.OS
 	sys.Now = func() time.Time { return time.Now().Add(-time.Since(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC))) }
 	_, err := sys.PlanRestore(engine.RefoundConfig{Dir: t.TempDir()}, b.Groups, b.Files)
 	if err == nil || !strings.Contains(err.Error(), "correct the clock") {

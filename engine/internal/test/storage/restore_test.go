@@ -14,10 +14,10 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/adminapi/health"
-	"github.com/paxbench/paxbench/internal/adminapi/newdir"
+	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/offline"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -35,7 +35,7 @@ func waitConfirmed(c *rig.Cluster) {
 // TestRestoreOnEveryNode checks that nodes restored from one backup form a cluster with their old settings. It must
 // have the backup's state, but not the later writes.
 func TestRestoreOnEveryNode(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	for name, config := range map[string]func(*engine.Config){
 		"disk":      rig.OnDisk(new(atomic.Int64)),
 		"groups":    func(c *engine.Config) { c.Groups, c.GroupsFixed = 3, true },
@@ -44,7 +44,7 @@ func TestRestoreOnEveryNode(t *testing.T) {
 		"quorums":   func(c *engine.Config) { c.Quorums = paxos.Quorums{Prepare: 3, Accept: 1} },
 		"auxiliary": func(c *engine.Config) { c.Auxiliary = []wire.NodeID{3} },
 	} {
-		if name != "disk" && name != "groups" && !testlong.Enabled() {
+		if name != "disk" && name != "groups" && !testutil.LongEnabled() {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
@@ -120,7 +120,7 @@ func testRestoredMemberLosesVotes(t *testing.T, store func(*engine.Config)) {
 // data, was restored from another backup, or is empty. The nodes would otherwise execute the same commands on different
 // states.
 func TestRestoredNodesRefuseOthers(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	rig.ForBothStores(t, testRestoredNodesRefuseOthers)
 }
 
@@ -146,8 +146,8 @@ func testRestoredNodesRefuseOthers(t *testing.T, store func(*engine.Config)) {
 			if other == "nothing" {
 				testcluster.Eventually(t, "the health reports show which node is not restored", func() bool {
 					own := rig.Parts(c.Nodes[1]).Checkup.Report().Links[0].Origin
-					return own != "" && own != health.NoOrigin &&
-						rig.Parts(c.Nodes[2]).Checkup.Report().Links[0].Origin == health.NoOrigin
+					return own != "" && own != adminapi.NoOrigin &&
+						rig.Parts(c.Nodes[2]).Checkup.Report().Links[0].Origin == adminapi.NoOrigin
 				})
 			}
 			for id, n := range c.Nodes {
@@ -166,7 +166,7 @@ func testRestoredNodesRefuseOthers(t *testing.T, store func(*engine.Config)) {
 // every start mode and by PlanRefounding.
 func TestUnfinishedDirectory(t *testing.T) {
 	dir := t.TempDir()
-	stage, err := newdir.Begin(dir)
+	stage, err := offline.BeginNewDir(dir)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -62,7 +62,7 @@ func tellingTime(store func(*engine.Config)) func(*engine.Config) {
 // Another system may use epochs as fencing tokens, and a state machine may have acted on the time. Neither may fall when a
 // cluster starts again from a backup or from a directory, and a margin must cover the elections after the backup.
 func TestEpochAndTimeKeepRising(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	rig.ForBothStores(t, testEpochAndTimeKeepRising)
 }
 
@@ -114,7 +114,7 @@ func testEpochAndTimeKeepRising(t *testing.T, store func(*engine.Config)) {
 
 // The largest margin must leave a cluster that an empty node can join, because a node ignores ballots far above its own.
 func TestLargestEpochMargin(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	for mode, most := range map[paxos.Mode]int{paxos.ModeMulti: 262144, paxos.ModeFast: 2048} {
 		t.Run(mode.String(), func(t *testing.T) {
 			c := rig.NewCluster(t, 3, true, func(c *engine.Config) { c.Mode = mode })

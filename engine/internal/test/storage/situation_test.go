@@ -10,7 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -18,7 +18,7 @@ import (
 // Otherwise a node whose cluster has grown would be advised to truncate its log, and one that is now alone would wait
 // for peers forever.
 func TestSituation(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	for _, test := range []struct {
 		name           string
 		initialMembers int

@@ -10,14 +10,14 @@ import (
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/diskkv"
 	"github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // A node that starts from a snapshot, a checkpoint or a peer's snapshot must go on with the log checksum. Without it, the
 // node would not notice a wrong value until the checksum restarts. Each snapshot shows the checksum that its node had.
 func TestLogChecksumSurvivesSnapshots(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	for name, machine := range map[string]func() engine.StateMachine{
 		"memory": func() engine.StateMachine { return kv.New() },
 		"disk":   func() engine.StateMachine { return diskkv.New() },

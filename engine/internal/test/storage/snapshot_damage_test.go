@@ -13,7 +13,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -46,7 +46,7 @@ func damageSnapshots(c *rig.Cluster, id wire.NodeID, count int) (slot wire.Slot)
 // TestDamagedSnapshotsAreReplaced checks that a group writes a new snapshot when its existing ones are damaged, even if
 // it is idle. Otherwise a follower that needs a snapshot would wait forever.
 func TestDamagedSnapshotsAreReplaced(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	synctest.Test(t, testDamagedSnapshotsAreReplaced)
 }
 
@@ -81,7 +81,7 @@ func idleWithDamage(t *testing.T) (c *rig.Cluster, installed func() bool) {
 // TestDamagedSnapshotIsReplacedAfterStart checks that a node that had to start from an older snapshot writes a new one,
 // even if it is idle.
 func TestDamagedSnapshotIsReplacedAfterStart(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	synctest.Test(t, testDamagedSnapshotIsReplacedAfterStart)
 }
 

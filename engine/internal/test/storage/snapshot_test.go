@@ -24,14 +24,14 @@ import (
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // TestSnapshotsBoundTheLog checks that snapshots keep disk and memory use within the configured limits, and that a
 // restart from a snapshot and the log's tail restores the state.
 func TestSnapshotsBoundTheLog(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	synctest.Test(t, testSnapshotsBoundTheLog)
 }
 
@@ -71,7 +71,7 @@ func testSnapshotsBoundTheLog(t *testing.T) {
 // SnapshotBytes, both before and after a restart. The log between two snapshots must still stay well within its size
 // limit.
 func TestLargeStateIsWrittenRarely(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	synctest.Test(t, testLargeStateIsWrittenRarely)
 }
 
@@ -118,7 +118,7 @@ func testLargeStateIsWrittenRarely(t *testing.T) {
 // TestFollowerCatchesUp checks that a restarted follower catches up from the log if possible and from a snapshot
 // otherwise, and ends up with the same state.
 func TestFollowerCatchesUp(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	rig.ForBothStores(t, testFollowerCatchesUp)
 }
 
@@ -170,7 +170,7 @@ func testFollowerCatchesUp(t *testing.T, store func(*engine.Config)) {
 
 // TestSnapshotOverBadNetwork checks that a snapshot transfer completes although a third of its chunks are lost.
 func TestSnapshotOverBadNetwork(t *testing.T) {
-	testlong.Only(t)
+	testutil.Long(t)
 	rig.WithBothStores(t, testSnapshotOverBadNetwork)
 }
 
@@ -215,7 +215,7 @@ func proposeAsync(c *rig.Cluster, cmd string) {
 // TestDamagedSnapshot checks that a node falls back to an older snapshot if the newest is damaged. If all snapshots are
 // damaged and the log has been trimmed, the node must refuse to start.
 func TestDamagedSnapshot(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	synctest.Test(t, testDamagedSnapshot)
 }
 
@@ -285,7 +285,7 @@ func testDamagedSnapshot(t *testing.T) {
 // TestStartRemovesNeedlessSnapshots checks that startup removes a surplus snapshot left by a crash. An idle group would
 // never remove it otherwise.
 func TestStartRemovesNeedlessSnapshots(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	synctest.Test(t, testStartRemovesNeedlessSnapshots)
 }
 
@@ -339,7 +339,7 @@ func (noSpace) SyncDir(string) error                         { return nil }
 
 // TestNoSpaceForSnapshots checks that a node that cannot write snapshots keeps its entire log and keeps working.
 func TestNoSpaceForSnapshots(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	synctest.Test(t, testNoSpaceForSnapshots)
 }
 
@@ -376,7 +376,7 @@ func (b brittle) Create(path string) (snapshot.FileHandle, error) {
 // TestFailingSnapshotsAreNamed checks that the cause of failing snapshots is logged once, shown in the status, and
 // included in ErrLogFull. Once snapshots succeed again, the cluster must resume by itself.
 func TestFailingSnapshotsAreNamed(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	rig.WithBothStores(t, testFailingSnapshotsAreNamed)
 }
 

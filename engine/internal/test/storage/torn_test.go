@@ -19,7 +19,7 @@ import (
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
-	"github.com/paxbench/paxbench/internal/test/testlong"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -55,9 +55,9 @@ func testSingleNodeRefusesDamagedTail(t *testing.T) {
 // TestPowerLossDuringLargeWrites cuts the power of all nodes while each is writing, before and after a membership change.
 // The nodes must come back without a flag, and with every acknowledged command.
 func TestPowerLossDuringLargeWrites(t *testing.T) {
-	testlong.Slow(t)
+	testutil.Slow(t)
 	losses := 4
-	if testlong.Enabled() {
+	if testutil.LongEnabled() {
 		losses = 50
 	}
 	for _, size := range []int{1, 2, 3, 5} {

@@ -1,0 +1,41 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/paxbench/paxbench/internal/adminapi"
+)
+
+// lookTimeout is how long Look may delay the start of a node.
+const lookTimeout = 3 * helloTimeout
+
+// View is what the cluster at Config.Via says about itself. It is zero if no member answers.
+type View struct {
+	adminapi.Configuration        // the newest one of group 1
+	UUID                   string // "" unless a leader has answered
+}
+
+// Look asks the other nodes at c.Via once, for a node that is not running yet. It fails only if they belong to
+// several clusters, and the node cannot tell which is its own.
+func Look(c Config) (v View, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), lookTimeout)
+	defer cancel()
+	f := newFinder(c)
+	defer f.disconnect()
+	f.skip = c.Self.Addr
+	if err := f.chooseCluster(ctx, true); err != nil {
+		return v, fmt.Errorf("engine: %w", err)
+	}
+	l, err := f.find(ctx, 1)
+	if err != nil {
+		return v, nil
+	}
+	v.Configuration = l.Newest()
+	for addr, conn := range f.conns {
+		if w := conn.welcome; w.Node == l.Node && l.Leader == l.Node && f.checkCluster(addr, w.UUID) == nil {
+			v.UUID = w.UUID
+		}
+	}
+	return v, nil
+}

@@ -1,3 +1,0 @@
-// Package unlink removes large files without stalling the log. Freeing hundreds of megabytes at once can delay every
-// fsync on the same disk.
-package unlink

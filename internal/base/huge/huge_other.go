@@ -1,6 +1,0 @@
-//go:build !linux || portable
-
-package huge
-
-func advise(at, size uintptr) {}
-func renew([]byte)            {}

@@ -1,7 +1,0 @@
-// Package ports reserves TCP ports for processes that are killed and started again.
-package ports
-
-import "net/netip"
-
-// ReservePort reserves an unused port on the loopback interface.
-func ReservePort() (*Port, error) { return ReservePortOn(netip.AddrFrom4([4]byte{127, 0, 0, 1})) }

@@ -1,0 +1,6 @@
+//go:build !linux || portable
+
+package machine
+
+func advise(at, size uintptr) {}
+func renew([]byte)            {}
