@@ -93,14 +93,14 @@ func TestBusyGroupsKeepOneSlotInFlight(t *testing.T) {
 	d := c.nodes[0]
 	turns := func() {
 		c.now += int64(cpuWait)
-		for _, g := range d.Groups() {
+		for _, g := range d.groups {
 			g.Turn(false)
 			g.applyAll()
 		}
 	}
 	writes := func() {
-		for _, g := range d.Groups() {
-			c.write(g.Group().ID())
+		for _, g := range d.groups {
+			c.write(g.g.ID())
 		}
 		turns()
 	}
@@ -116,9 +116,9 @@ func TestBusyGroupsKeepOneSlotInFlight(t *testing.T) {
 			writes()
 			c.now += int64(latency)
 		}
-		for _, g := range d.Groups() {
+		for _, g := range d.groups {
 			if n := g.Status().InFlight; n != want {
-				t.Fatalf("latency %v: group %d has %d slots in flight, want %d", latency, g.Group().ID(), n, want)
+				t.Fatalf("latency %v: group %d has %d slots in flight, want %d", latency, g.g.ID(), n, want)
 			}
 		}
 		c.run(2)
@@ -167,16 +167,16 @@ func TestBusyLeaderKeepsItsTimeouts(t *testing.T) {
 	const groups = 120
 	c := newSteppedCluster(t, 3, groups, 0)
 	c.cut = 2
-	var led []*GroupDriver
-	for _, g := range c.nodes[1].Groups() {
+	var led []*groupDriver
+	for _, g := range c.nodes[1].groups {
 		if g.Rests() && g.Status().Role == paxos.Leader {
 			led = append(led, g)
-			_ = g.Group().Go(nil, fake.CommandDone(func(*CommandResult) {}))
+			_ = g.g.Go(nil, fake.CommandDone(func(*CommandResult) {}))
 		}
 	}
 	last := led[len(led)-1]
 	// In 29 ticks, there are two heartbeats to each peer instead of 14.
-	if got := c.count(last.Group().ID(), func() { c.run(29) }); got[wire.KindHeartbeat] != 4 {
+	if got := c.count(last.g.ID(), func() { c.run(29) }); got[wire.KindHeartbeat] != 4 {
 		t.Errorf("frames before the timeout: %v", got)
 	}
 	if c.run(2); last.Status().Role == paxos.Leader {

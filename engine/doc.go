@@ -88,7 +88,7 @@
 //
 // These names are exported for other parts of this module. An application does not need them.
 //
-//   - For the simulator: [Driver], [DriverConfig], [GroupDriver], [Digest], [Limits], [Usage] and [TransferRetry].
+//   - For the simulator: [Limits].
 //   - For the benchmark, as parts of [Metrics]: [Activity], [ApplierTimes], [BatchWaits], [CommandStages], [Instances],
 //     [Takeovers] and [Tuning].
 //   - For the client and the command: [Welcome], [GroupsStatus], [GroupsMembers], [CheckStanding], [HasJoined],

@@ -40,7 +40,7 @@ type Group struct {
 	view duty.Group // the group as the duties see it
 
 	applying *sched.Task  // runs the applier; nil in a simulation
-	driver   *GroupDriver // set only in a simulation
+	driver   *groupDriver // set only in a simulation
 }
 
 // newGroup creates the parts of a group and connects them. pc is the configuration of the group's Paxos core.

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/inspect"
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
@@ -21,8 +22,8 @@ const orderLease = time.Second
 // steppedLeader is node 1 of three, run step by step. The test plays the other two nodes.
 type steppedLeader struct {
 	t       *testing.T
-	d       *Driver
-	g       *GroupDriver
+	d       *driver
+	g       *groupDriver
 	receive func(wire.NodeID, *wire.Buffer)
 	clock   int64
 	hung    bool // if set, the step method does not run the applier
@@ -93,7 +94,7 @@ func (s *steppedLeader) steps(n int) {
 // propose submits a block that opens a session.
 func (s *steppedLeader) propose() {
 	open := wire.GetCopy(wire.AppendBlockHeader(nil, 0, 1, 0, 0, 0))
-	if err := s.g.Group().ProposeBlock(open, CompletionFunc(func(*Result) {})); err != nil {
+	if err := s.g.g.ProposeBlock(open, CompletionFunc(func(*Result) {})); err != nil {
 		s.t.Fatal(err)
 	}
 }
@@ -116,12 +117,12 @@ func (w watchedQueries) Query(dst, req []byte) ([]byte, error) {
 
 func newSteppedLeader(t *testing.T) *steppedLeader {
 	s := &steppedLeader{t: t, clock: 1, dials: map[wire.NodeID][]string{}}
-	d, err := NewDriver(Config{
+	d, err := newDriver(Config{
 		Node: 1, Cluster: 1, Members: map[wire.NodeID]string{1: "a:1", 2: "b:1", 3: "c:1"}, Dir: t.TempDir(),
 		Bootstrap: true, FS: vfs.NewMem(), SegmentBytes: 64 << 10, Transport: s, Seed: 1, Lease: orderLease,
 		Tick: time.Millisecond, HeartbeatTicks: 1, ElectionTicks: 10, Window: 2,
 		NewStateMachine: func(wire.GroupID) StateMachine { return watchedQueries{fake.NewTally(1), s} },
-	}, DriverConfig{
+	}, Limits{}, inspect.DriverConfig{
 		Now: func() int64 { return s.clock }, Salt: func() uint64 { return 1 }, Core: func(*paxos.Config) {},
 		Event: func(wire.GroupID, paxos.Event) {}, Chosen: func(wire.GroupID, wire.Slot, wire.Ballot, wire.Batch) {},
 		Clock: func() int64 {
@@ -135,7 +136,7 @@ func newSteppedLeader(t *testing.T) *steppedLeader {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.d, s.g = d, d.Groups()[0]
+	s.d, s.g = d, d.groups[0]
 	t.Cleanup(func() {
 		if s.onSend = nil; s.d != nil {
 			s.d.Close()
@@ -233,7 +234,7 @@ func TestLeaseReadSeesAnnouncedSlot(t *testing.T) {
 	s.hung = true
 	var early, late slotOfAnswer
 	read := func(a *slotOfAnswer) {
-		if err := s.g.Group().GoQuery([]byte("k"), wire.QueryLease, a); err != nil {
+		if err := s.g.g.GoQuery([]byte("k"), wire.QueryLease, a); err != nil {
 			t.Fatal(err)
 		}
 	}

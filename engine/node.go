@@ -39,7 +39,7 @@ type Node struct {
 	c       Config
 	log     *slog.Logger
 	routine slog.Level // log level for leader changes
-	driver  *Driver    // set only in a simulation
+	driver  *driver    // set only in a simulation
 
 	// The parts, from the network to the state machines. Open creates them, start runs them, and supervise stops them.
 	net       transport.Transport
@@ -176,7 +176,7 @@ func Open(c Config) (*Node, error) {
 }
 
 // newNode creates the parts that need neither the network nor the disk. c has its defaults, but may be invalid.
-func newNode(c Config, limits Limits, driver *Driver) *Node {
+func newNode(c Config, limits Limits, driver *driver) *Node {
 	n := &Node{
 		c: c, log: c.Logger.With("node", uint32(c.Node)), driver: driver,
 		stopping: make(chan struct{}), stopped: make(chan struct{}), closeTimeout: closeTimeout,

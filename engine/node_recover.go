@@ -92,7 +92,7 @@ func (n *Node) load() ([]*paxos.State, error) {
 		JoinVia: c.JoinVia,
 	}
 	if n.driver != nil {
-		l.FirstLevel = hidden.Get(&n.driver.c.driverTuning).FirstLevel
+		l.FirstLevel = n.driver.c.FirstLevel
 	}
 	var err error
 	if n.wal, err = l.OpenLog(); err != nil {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/inspect"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -17,7 +18,7 @@ import (
 // group i. Time advances only when the test calls the run method.
 type quiescentCluster struct {
 	t       *testing.T
-	nodes   []*Driver // indexed by node ID - 1
+	nodes   []*driver // indexed by node ID - 1
 	now     int64
 	sent    map[wire.Kind]int // if not nil, counts the frames of group counted; only node cut's, if it is set
 	counted wire.GroupID
@@ -62,11 +63,11 @@ func newSteppedCluster(t *testing.T, nodes, groups int, logBytesMax int64) *quie
 		members[id+1] = fmt.Sprint("node-", id+1)
 	}
 	for id := wire.NodeID(1); int(id) <= len(members); id++ {
-		d, err := NewDriver(Config{
+		d, err := newDriver(Config{
 			Node: id, Cluster: 77, Members: members, Groups: groups, Dir: t.TempDir(), Bootstrap: true,
 			NewStateMachine: fake.NewTally,
 			Transport:       directLink{c: c, from: id}, FS: vfs.NewMem(), SegmentBytes: 1 << 20,
-		}, DriverConfig{
+		}, Limits{}, inspect.DriverConfig{
 			Now: clock, Clock: clock, Salt: func() uint64 { return 1 }, Event: func(wire.GroupID, paxos.Event) {},
 			Core:   func(pc *paxos.Config) { pc.Seed, pc.LogBytesMax = uint64(id), logBytesMax },
 			Chosen: func(wire.GroupID, wire.Slot, wire.Ballot, wire.Batch) {},
@@ -86,7 +87,7 @@ func newSteppedCluster(t *testing.T, nodes, groups int, logBytesMax int64) *quie
 }
 
 // replica returns a node's replica of group 2.
-func (c *quiescentCluster) replica(id wire.NodeID) *GroupDriver { return c.nodes[id-1].Groups()[1] }
+func (c *quiescentCluster) replica(id wire.NodeID) *groupDriver { return c.nodes[id-1].groups[1] }
 
 // leader returns the node that leads group 2, or 0 if there is none.
 func (c *quiescentCluster) leader() wire.NodeID {
@@ -109,7 +110,7 @@ func (c *quiescentCluster) run(ticks int) {
 				if tick {
 					d.Watch()
 				}
-				for _, g := range d.Groups() {
+				for _, g := range d.groups {
 					if g.TurnDue() {
 						busy = true
 						g.Turn(false)
@@ -190,7 +191,7 @@ func TestQuiescentFollowersReplaceLeaderOnLiveNode(t *testing.T) {
 func TestQuiescentFollowerAsksMajorityAboutChecksums(t *testing.T) {
 	c := newQuiescentCluster(t, 0)
 	closing := wire.Directive{Kind: wire.DirectiveUUID, Value: wire.FoundingMin, Arg: uint8(wire.FoundingClosed)}
-	if s := c.replica(2).Group().loop.ProposeDirective(closing, 0, CompletionFunc(func(*Result) {})); s != wire.StatusOK {
+	if s := c.replica(2).g.loop.ProposeDirective(closing, 0, CompletionFunc(func(*Result) {})); s != wire.StatusOK {
 		t.Fatal(s)
 	}
 	c.run(20)
@@ -207,7 +208,7 @@ func TestQuiescentFollowerAsksMajorityAboutChecksums(t *testing.T) {
 func TestQuiescentReplicaReportsFullLog(t *testing.T) {
 	const room = 4 << 10
 	c := newQuiescentCluster(t, room)
-	if err := c.replica(2).Group().Go(make([]byte, 2*room), new(request.Calls).New()); err != nil {
+	if err := c.replica(2).g.Go(make([]byte, 2*room), new(request.Calls).New()); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []int{1, 0} {

@@ -1,19 +1,12 @@
 package engine
 
 import (
+	"github.com/paxbench/paxbench/engine/internal/inspect"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/wire"
 )
-
-// Usage reports how full a bounded queue, buffer or table is. Name includes the unit, items or bytes. Usage is meant
-// for simulators.
-type Usage struct {
-	Name string
-	Used int64
-	Max  int64 // Invariant: Used <= Max
-}
 
 // Indexes into the slice returned by GroupDriver.Usage.
 const (
@@ -39,10 +32,7 @@ const (
 	usedKinds
 )
 
-// Usage returns the current size and the maximum of every queue, buffer and table of the group. The slice is valid
-// until the next call. Used never exceeds Max: if a configured limit may be overshot temporarily, Max includes that
-// overshoot.
-func (d *GroupDriver) Usage() []Usage {
+func (d *groupDriver) Usage() []inspect.Usage {
 	if n := d.g.loop.Core().Contacts(); n != d.contacts { // the bounds depend on the number of peers
 		d.contacts = n
 		d.bound()
@@ -71,7 +61,7 @@ func (d *GroupDriver) Usage() []Usage {
 }
 
 // bound computes the Max of every usage entry.
-func (d *GroupDriver) bound() {
+func (d *groupDriver) bound() {
 	c, l := &d.d.n.c, &d.d.n.limits
 	pc := d.g.loop.Core().Config()
 	t := d.applier.Sessions().Bounds()
@@ -89,7 +79,7 @@ func (d *GroupDriver) bound() {
 	iteration := int64(l.PeerBytes) + pc.AheadBytesMax + max(peers*paxos.PromiseBurst*promise,
 		pc.PromiseTotalMax) + 2*frame
 	log := pc.LogBytesBound(frame)
-	set := func(i int, name string, most int64) { d.usage[i] = Usage{Name: name, Max: most} }
+	set := func(i int, name string, most int64) { d.usage[i] = inspect.Usage{Name: name, Max: most} }
 	// Besides peer frames and client requests, the mailbox holds at most one each of eventNudge, eventTrim,
 	// eventCovered, eventGathered and eventReplay.
 	set(usedMailboxItems, "mailbox, items", int64(l.PeerItems)+clients+5)
@@ -116,9 +106,7 @@ func (d *GroupDriver) bound() {
 	set(usedReplies, "kept replies, bytes", t.Replies)
 }
 
-// Usage returns the current size and the maximum of each part of the node's memory budget. The slice is valid until the
-// next call. Max includes the amount by which a part may be overdrawn.
-func (d *Driver) Usage() []Usage {
+func (d *driver) Usage() []inspect.Usage {
 	n, b := d.n, d.n.budget()
 	frame := n.limits.Frame
 	groups := int64(n.c.Groups)
@@ -129,11 +117,11 @@ func (d *Driver) Usage() []Usage {
 		votes = groups * d.groups[0].g.loop.Core().Config().LogBytesBound(frame)
 	}
 	d.usage = d.usage[:0]
-	together := Usage{Name: "these parts together"} // borrowing must not raise their sum
+	together := inspect.Usage{Name: "these parts together"} // borrowing must not raise their sum
 	add := func(p *budget.Part, over int64) {
 		together.Used += p.Used()
 		together.Max += 2*p.Share() + over
-		d.usage = append(d.usage, Usage{Name: p.Name, Used: p.Used(), Max: p.Max() + over})
+		d.usage = append(d.usage, inspect.Usage{Name: p.Name, Used: p.Used(), Max: p.Max() + over})
 	}
 	add(b.Calls, frame)
 	add(b.Requests, max(frame, request.ItemBytes))

@@ -9,7 +9,6 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv"
 	levelOf "github.com/paxbench/paxbench/internal/feature"
-	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -30,7 +29,7 @@ func (p *proc) reportCapacity() {
 	if w.clientsActive {
 		phase = (int(w.now/int64(150*time.Millisecond)) + int(p.id)%2) % len(capacities)
 	}
-	hidden.In(p.d).ReportCapacity(capacities[phase])
+	p.d.ReportCapacity(capacities[phase])
 }
 
 // setCeiling executes the engine's command.

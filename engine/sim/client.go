@@ -277,9 +277,9 @@ func (op *operation) arrive(to wire.NodeID) {
 		case op.anyNode:
 			err = r.d.Read(reqs[0], readDone(answered))
 		case op.mode == wire.QueryLinearizable && op.c.id%3 == 1:
-			err = r.d.Group().GoBarrier(ownRead{r.state, reqs[0], answered})
+			err = groupOf(r.d).GoBarrier(ownRead{r.state, reqs[0], answered})
 		default:
-			err = r.d.Group().GoQuery(reqs[0], op.mode, readDone(answered))
+			err = groupOf(r.d).GoQuery(reqs[0], op.mode, readDone(answered))
 		}
 		if err != nil {
 			op.backoff(0)
@@ -289,7 +289,7 @@ func (op *operation) arrive(to wire.NodeID) {
 	} else {
 		gone := p.port
 		op.copies++
-		err := r.d.Group().ProposeBlockWithin(wire.GetCopy(op.block), op.timeout(),
+		err := groupOf(r.d).ProposeBlockWithin(wire.GetCopy(op.block), op.timeout(),
 			engine.CompletionFunc(func(res *engine.Result) {
 				if !gone.dead {
 					op.complete(to, &res.Reply)

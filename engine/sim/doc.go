@@ -1,7 +1,7 @@
 // Package sim is plumbing for the engine: it is a deterministic simulator that tests entire clusters under faults.
 //
 // One run is called a schedule. It executes in a single goroutine and is determined by one seed. The simulator runs the
-// engine's real code step by step through engine.Driver: the Paxos core, the log, snapshots and their transfer,
+// engine's real code step by step through inspect.Driver: the Paxos core, the log, snapshots and their transfer,
 // sessions, the batcher, the applier and the kv state machine. Clocks, the network, disks and clients are simulated.
 // Clients have sessions, keep several blocks in flight and retry at any node, which may forward them. An embedding
 // application calls Group.Do and Group.WhileLeading. After a fault phase, a random quorum stays up and must make

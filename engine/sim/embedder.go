@@ -61,8 +61,8 @@ func (r *replica) do(ctx context.Context, epoch wire.Ballot) {
 	w.note(p.id, o.g, "do", uint64(epoch), 0, 0)
 	c, cmd := &call{o: o, epoch: epoch}, kv.AppendIncr(nil, []byte("calls"), int64(w.events))
 	o.model.calls[string(cmd)] = c
-	if r.order == nil || r.order.group != r.d.Group() {
-		r.order = &callOrder{group: r.d.Group()}
+	if r.order == nil || r.order.group != groupOf(r.d) {
+		r.order = &callOrder{group: groupOf(r.d)}
 	}
 	order := r.order
 	order.begun++
@@ -70,7 +70,7 @@ func (r *replica) do(ctx context.Context, epoch wire.Ballot) {
 	if epoch == 0 {
 		c.order = order
 	}
-	result, err := r.d.Group().Do(ctx, cmd)
+	result, err := groupOf(r.d).Do(ctx, cmd)
 	c.later = order.begun + 1
 	switch {
 	case errors.Is(err, engine.ErrUnknown):
@@ -117,7 +117,7 @@ func (c *call) executed(w *world, s wire.Slot, blk wire.Block, result []byte) {
 
 // lead runs the group's job whenever this node leads.
 func (r *replica) lead() {
-	if err := r.d.Group().WhileLeading(context.Background(), r.job); !errors.Is(err, engine.ErrClosed) {
+	if err := groupOf(r.d).WhileLeading(context.Background(), r.job); !errors.Is(err, engine.ErrClosed) {
 		r.p.w.fail("job", r.p.id, 0, "WhileLeading returns %v", err)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/inspect"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
@@ -273,7 +273,7 @@ func (n *nemesis) startDuplicate(p *proc, foreign bool) {
 	c := q.driverConfig()
 	c.Event = func(wire.GroupID, paxos.Event) {}
 	c.Chosen = func(wire.GroupID, wire.Slot, wire.Ballot, wire.Batch) {}
-	d, err := engine.NewDriver(q.config(false), c)
+	d, err := inspect.NewDriver(q.config(false), q.w.k.Limits, c)
 	if err != nil {
 		return // the disk was copied in the middle of a write
 	}

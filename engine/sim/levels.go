@@ -7,7 +7,6 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -135,7 +134,7 @@ func (p *proc) inquire(ask func(wire.NodeID) (transport.Standing, error)) {
 		w.counts["versions raised"]++
 	}
 	p.noteLevels()
-	w.counts["replays checked"] += hidden.In(p.d).TakeCheckedReplays()
+	w.counts["replays checked"] += p.d.TakeCheckedReplays()
 	if n := p.d.Divergent(); n > 0 {
 		w.fail("hashes", p.id, 0, "reports %d replicas whose hashes differ", n)
 	}
@@ -180,7 +179,7 @@ func (w *world) checkUpgradeEnds() {
 		level, _ := p.d.Levels()
 		return level < identity.Level || !p.auxiliary() &&
 			slices.ContainsFunc(p.reps, func(r *replica) bool {
-				return r.d.Group().StateMachineVersion() < version || r.d.VersionUnsaved()
+				return groupOf(r.d).StateMachineVersion() < version || r.d.VersionUnsaved()
 			})
 	}
 	if !w.runUntil(w.now+int64(time.Minute), func() bool { return !slices.ContainsFunc(w.procs, lags) }) {

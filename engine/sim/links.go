@@ -215,7 +215,7 @@ func (w *world) write(n, size int, limit time.Duration) {
 				value[i] = byte(w.rng.Uint32())
 			}
 			cmd := kv.AppendPut(nil, []byte{'k', byte(w.rng.IntN(w.k.Keys))}, value)
-			if p.reps[0].d.Group().Go(cmd, commandDone(func(r *engine.CommandResult) {
+			if groupOf(p.reps[0].d).Go(cmd, commandDone(func(r *engine.CommandResult) {
 				if r.Err != nil {
 					again()
 				} else if done++; started < n {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/inspect"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -238,7 +238,7 @@ func (w *world) checkProgress(property string, timeouts int) {
 		for i, o := range w.oracles {
 			// The quorum may need a node that replays its log, with a read of the disk for each slot.
 			// It may also need a snapshot, whose sender retries far more slowly than elections take.
-			sending := o.sendsSnapshot() && w.now-begun < int64(10*engine.TransferRetry)
+			sending := o.sendsSnapshot() && w.now-begun < int64(10*inspect.TransferRetry)
 			if stuck(o) && !o.voterAppliedSince(applied[i]) && !sending {
 				w.fail(property, 0, o.prefix, "group %d: nothing was chosen for %v after the faults had stopped: %s", o.g,
 					time.Duration(w.now-begun), w.roles())
@@ -418,7 +418,7 @@ func (w *world) checkRoomForClients() {
 
 // isBusy reports whether the replica's requests take half of their limit, or it refuses a scan for lack of room.
 func (r *replica) isBusy() (busy bool) {
-	halfFull := func(u engine.Usage) bool { return u.Name == "clients waiting, bytes" && u.Used > u.Max/2 }
+	halfFull := func(u inspect.Usage) bool { return u.Name == "clients waiting, bytes" && u.Used > u.Max/2 }
 	if slices.ContainsFunc(r.d.Usage(), halfFull) {
 		return true
 	}

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/inspect"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
-	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -283,7 +283,7 @@ func (p *proc) retire(stop func()) {
 	}
 	p.retiredRun = p.runID
 	p.spawn(func() {
-		hidden.In(d).Retire()
+		d.Retire()
 		w.after(0, func() {
 			if p.d == d {
 				stop()
@@ -409,7 +409,7 @@ func (n *nemesis) degradeLeader(successor *proc) {
 			n.clog(p)
 		default:
 			for _, r := range p.reps {
-				hidden.In(r.d).Degrade(successor.id)
+				r.d.Degrade(successor.id)
 			}
 			p.poke()
 		}
@@ -522,7 +522,7 @@ func (n *nemesis) tryDamagedLog(p *proc) {
 			n.damage(b, at.from, at.to)
 			return b
 		})
-		n.startOnImage(p, image, func(d *engine.Driver, err error) {
+		n.startOnImage(p, image, func(d inspect.Driver, err error) {
 			switch {
 			case errors.As(err, new(*wal.CorruptError)):
 				n.w.counts["damaged logs refused"]++
@@ -583,7 +583,7 @@ func (n *nemesis) tryDamagedSnapshot(p *proc) {
 			}
 			return b
 		})
-		n.startOnImage(p, image, func(d *engine.Driver, err error) {
+		n.startOnImage(p, image, func(d inspect.Driver, err error) {
 			switch {
 			case err == nil:
 				n.w.counts["damaged snapshots passed over"]++
@@ -601,7 +601,7 @@ func (n *nemesis) tryDamagedSnapshot(p *proc) {
 }
 
 // applyRecovered applies the slots that d recovered from a copy of p's disk, and checks the resulting state.
-func (n *nemesis) applyRecovered(p *proc, d *engine.Driver) {
+func (n *nemesis) applyRecovered(p *proc, d inspect.Driver) {
 	for i, g := range d.Groups() {
 		for at := wire.Slot(0); ; g.Apply() {
 			if digest := g.Digest(); digest.Applied != at {
@@ -617,7 +617,7 @@ func (n *nemesis) applyRecovered(p *proc, d *engine.Driver) {
 
 // expectRefusal starts the node on another disk image and checks that it fails with the expected error.
 func (n *nemesis) expectRefusal(p *proc, image *vfs.Mem, what string, expected func(error) bool) {
-	n.startOnImage(p, image, func(_ *engine.Driver, err error) {
+	n.startOnImage(p, image, func(_ inspect.Driver, err error) {
 		if err == nil || !expected(err) {
 			n.w.fail("S15", p.id, 0, "did not refuse %s as expected; the start returned %v", what, err)
 		}
@@ -626,13 +626,13 @@ func (n *nemesis) expectRefusal(p *proc, image *vfs.Mem, what string, expected f
 
 // startOnImage briefly starts the node on another disk image and passes the result to fn. All frames that the node
 // sends are dropped.
-func (n *nemesis) startOnImage(p *proc, image *vfs.Mem, fn func(d *engine.Driver, err error)) {
+func (n *nemesis) startOnImage(p *proc, image *vfs.Mem, fn func(d inspect.Driver, err error)) {
 	own, known := p.disk.mem, p.disk.known
 	p.disk.mem, p.disk.known, p.disk.copied = image, n.w.newDurable(), true
 	p.fs = &diskFS{Mem: image, d: p.disk, calm: true}
 	p.port = &port{p: p, dead: true}
 	p.reps = p.newReplicas()
-	d, err := engine.NewDriver(p.config(false), p.driverConfig())
+	d, err := inspect.NewDriver(p.config(false), p.w.k.Limits, p.driverConfig())
 	fn(d, err)
 	p.fs.dead = true
 	if d != nil {

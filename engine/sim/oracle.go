@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/inspect"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
@@ -74,7 +74,7 @@ type slotTruth struct {
 	ballot  wire.Ballot
 	skipped bool // the log jumps over the slot
 	known   bool // whether digest is set, which happens when the first replica applies the slot
-	digest  engine.Digest
+	digest  inspect.Digest
 }
 
 // round holds the votes cast for one value, at one ballot, in one slot. In Fast Paxos, several values may be proposed
@@ -526,7 +526,7 @@ func (o *oracle) delivered(p *proc, s wire.Slot, b wire.Ballot, v wire.Batch) {
 }
 
 // applied checks a replica's state each time it advances, whether by one slot (S8) or by a snapshot (S14).
-func (o *oracle) applied(p *proc, from wire.Slot, g engine.Digest) {
+func (o *oracle) applied(p *proc, from wire.Slot, g inspect.Digest) {
 	if g.Applied > o.prefix {
 		o.w.fail("S7", p.id, g.Applied, "has applied slot %d, but the chosen prefix is %d", g.Applied, o.prefix)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/inspect"
 	"github.com/paxbench/paxbench/engine/internal/lease"
 	loop "github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/kv"
@@ -14,7 +15,6 @@ import (
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	levelOf "github.com/paxbench/paxbench/internal/feature"
-	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -33,7 +33,7 @@ type proc struct {
 	origin int64 // monotonic clock offset in nanoseconds
 
 	runID   int // incremented when the process starts or exits, to invalidate its scheduled events
-	d       *engine.Driver
+	d       inspect.Driver
 	reps    []*replica // indexed by group ID - 1
 	fs      *diskFS
 	port    *port
@@ -206,7 +206,7 @@ func (p *proc) start(bootstrap bool) {
 	p.disk.mem.SetHook(p.disk.hook)
 	p.disk.mem.CrashAt(p.disk.armed)
 	w.note(p.id, 0, "start", uint64(p.runID), uint64(p.disk.armed), 0)
-	d, err := engine.NewDriver(p.config(bootstrap), p.driverConfig())
+	d, err := inspect.NewDriver(p.config(bootstrap), p.w.k.Limits, p.driverConfig())
 	if err != nil {
 		p.notStarted(err)
 		return
@@ -220,7 +220,7 @@ func (p *proc) start(bootstrap bool) {
 	}
 	p.checkTail(d.Verdict())
 	st := p.reps[0].d.Status()
-	verdict := remedy.ParseVerdict(hidden.In(p.reps[0].d).Verdict())
+	verdict := remedy.ParseVerdict(p.reps[0].d.Verdict())
 	p.lossState.waitsForAll = verdict == remedy.UnfinishedWrite || verdict == remedy.Moved
 	damaged := st.Suspect != "" && !st.TornTail
 	if damaged && p.lossState.garbled && !p.lossState.mayLackData() { // a start that crashed may have cut the tail off
@@ -247,13 +247,13 @@ func (p *proc) start(bootstrap bool) {
 	p.poke()
 }
 
-func (p *proc) driverConfig() engine.DriverConfig {
+func (p *proc) driverConfig() inspect.DriverConfig {
 	w := p.w
 	var inline func(wire.GroupID)
 	if w.k.Inline && !p.duplicate {
 		inline = p.runInline
 	}
-	config := engine.DriverConfig{
+	config := inspect.DriverConfig{
 		Now:   p.wallClock,
 		Clock: p.clock,
 		Salt:  w.rng.Uint64,
@@ -272,17 +272,17 @@ func (p *proc) driverConfig() engine.DriverConfig {
 			}
 			c.AheadBytesMax, c.PromiseTotalMax = w.k.AheadBytes, w.k.PromiseTotal
 		},
-		Limits: w.k.Limits, FirstSegment: w.k.FirstSegment, HashInterval: hashInterval, Inline: inline,
+		FirstSegment: w.k.FirstSegment, HashInterval: hashInterval, Inline: inline,
 		Event:  p.event,
 		Chosen: func(g wire.GroupID, s wire.Slot, b wire.Ballot, v wire.Batch) { w.oracles[g-1].delivered(p, s, b, v) },
 	}
 	if w.linksOutrunClients() { // padded reports at this pace would overfill a narrower link
-		hidden.In(&config).SpeedInterval = 2 * w.k.Tick // faults last too briefly for the default
+		config.SpeedInterval = 2 * w.k.Tick // faults last too briefly for the default
 	}
 	if p.lastRelease {
-		hidden.In(&config).FirstLevel = levelOf.Lowest
+		config.FirstLevel = levelOf.Lowest
 	}
-	hidden.In(&config).BatchInterval = w.k.cpuInterval
+	config.BatchInterval = w.k.cpuInterval
 	return config
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/internal/offline"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
@@ -83,7 +82,7 @@ func (p *proc) watchStatus() {
 		if !p.lost && p.looksForeign() && p.follow(p.reps[0].remedyFor(remedy.WrongData)) {
 			return
 		}
-		if !p.lost && hidden.In(p.d).AwaitsWitnesses() && p.follow(p.reps[0].remedyFor(remedy.AwaitsWitnesses)) {
+		if !p.lost && p.d.AwaitsWitnesses() && p.follow(p.reps[0].remedyFor(remedy.AwaitsWitnesses)) {
 			return
 		}
 		for _, r := range p.reps {
@@ -99,7 +98,7 @@ func (p *proc) watchStatus() {
 func (r *replica) remedy() remedy.Remedy {
 	p, own, members := r.p, r.d.Status(), r.o.listed()
 	st := remedy.Status{Suspect: true, TornTail: own.TornTail, HealQuorum: own.HealQuorum}
-	st.Verdict = hidden.In(r.d).Verdict()
+	st.Verdict = r.d.Verdict()
 	allAnswer := !slices.ContainsFunc(members.Members, func(m wire.Member) bool { return p.w.proc(m.Node).d == nil })
 	for _, q := range p.w.procs {
 		if q == p || q.d == nil || !members.Has(q.id) {
@@ -107,7 +106,7 @@ func (r *replica) remedy() remedy.Remedy {
 		}
 		peer := q.reps[r.o.g-1].d.Status()
 		damaged := peer.Suspect != "" && !peer.TornTail
-		unconfirmed := allAnswer && (hidden.In(q.d).AwaitsWitnesses() || q.d.Asks())
+		unconfirmed := allAnswer && (q.d.AwaitsWitnesses() || q.d.Asks())
 		if damaged || unconfirmed {
 			st.DamagedPeers++
 		} else if r.awaitsVoter(q.id) {
@@ -116,7 +115,7 @@ func (r *replica) remedy() remedy.Remedy {
 	}
 	c := st.Case(r.situation(own.HealQuorum))
 	c.FixedMembers = p.w.k.fixesMembers()
-	c.NeedsPeers = hidden.In(p.d).NeedsPeers()
+	c.NeedsPeers = p.d.NeedsPeers()
 	c.PartlyAdded = p.votesInSomeGroupsOnly()
 	return remedy.For(c)
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/inspect"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
@@ -14,7 +15,7 @@ import (
 type replica struct {
 	p       *proc
 	o       *oracle // the group's oracle
-	d       *engine.GroupDriver
+	d       inspect.GroupDriver
 	state   *kv.KV
 	due     [stages]bool // for each stage, whether its next step is already scheduled
 	applied wire.Slot    // highest applied slot, as last read from d
@@ -162,7 +163,7 @@ func (r *replica) retryTransfers() {
 		return
 	}
 	r.retries = true
-	p.w.after(time.Duration(engine.TransferRetry), func() {
+	p.w.after(time.Duration(inspect.TransferRetry), func() {
 		r.retries = false
 		if p.runID == runID && p.d != nil && p.d.Err() == nil {
 			p.w.note(p.id, r.o.g, "transfer retry", 0, 0, 0)
@@ -206,3 +207,5 @@ func (r *replica) checkEviction(st *paxos.Status) {
 	r.trimmed = st.Trimmed
 	r.candidacy = candidacy
 }
+
+func groupOf(d inspect.GroupDriver) *engine.Group { return d.Group().(*engine.Group) }

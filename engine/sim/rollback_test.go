@@ -7,7 +7,6 @@ import (
 
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -170,7 +169,7 @@ func TestProofDuringRecoveryIsSaved(t *testing.T) {
 	followers[1].crash(false)
 	p.start(false)
 	w.runUntil(w.now+int64(time.Second), nil)
-	if !hidden.In(p.d).NeedsPeers() {
+	if !p.d.NeedsPeers() {
 		t.Error("the node reports that AcceptTornTail would end its recovery")
 	}
 	leader.crash(false)

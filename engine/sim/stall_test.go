@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/inspect"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/wire"
@@ -61,7 +62,7 @@ func TestPeerDeathsWhilePaused(t *testing.T) {
 	w.procs[0].reps[0].checkBounds()
 }
 
-func used(t *testing.T, usage []engine.Usage, name string) int64 {
+func used(t *testing.T, usage []inspect.Usage, name string) int64 {
 	for i := range usage {
 		if usage[i].Name == name {
 			return usage[i].Used

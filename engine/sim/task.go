@@ -21,7 +21,7 @@ type task struct {
 	received <-chan struct{}
 }
 
-// spawn implements engine.DriverConfig.Go.
+// spawn implements inspect.DriverConfig.Go.
 func (p *proc) spawn(fn func()) {
 	t := &task{ready: true}
 	t.resume, _ = iter.Pull(func(yield func(struct{}) bool) {
@@ -31,7 +31,7 @@ func (p *proc) spawn(fn func()) {
 	p.tasks = append(p.tasks, t)
 }
 
-// wait implements engine.DriverConfig.Wait. A deadline is noticed at the node's next event, at most a tick later.
+// wait implements inspect.DriverConfig.Wait. A deadline is noticed at the node's next event, at most a tick later.
 func (p *proc) wait(limit time.Duration, channels ...<-chan struct{}) <-chan struct{} {
 	t := p.running
 	t.channels, t.deadline, t.ready, t.received = channels, 0, false, nil

@@ -1,5 +1,5 @@
-// Package inspect lets the tests in engine/internal/test see the parts of a node that the API does not show. No other code
-// may use it.
+// Package inspect lets the tests in engine/internal/test see the parts of a node that the API does not show, and lets the
+// simulator drive a node step by step. No other code may use it.
 package inspect
 
 import (
