@@ -121,7 +121,7 @@ var modules = map[string][]string{
 	"github.com/spf13":                        {"cmd", "internal/cli", "internal/ops", "bench/commands"},
 	"github.com/valyala":                      {"engine/transport"},
 	"go.etcd.io/bbolt":                        {"examples"},
-	"go.uber.org/atomic":                      {"engine"},
+	"go.uber.org/atomic":                      {"wire", "batching", "engine", "bench", "internal", "cmd", "examples"},
 	"go.yaml.in/yaml/v4":                      {"internal/cli"},
 	"golang.org/x/perf":                       {"bench"},
 	"golang.org/x/sync":                       {"internal/ops"},
@@ -234,6 +234,7 @@ func TestImportRulesCanFail(t *testing.T) {
 		{"engine/paxos", test, "time", ""},
 		{"engine/internal/session", code, "sync/atomic", "pure"},
 
+		{"bench", test, "sync/atomic", "go.uber.org/atomic"},
 		{"engine/prom", code, "github.com/prometheus/client_golang/prometheus", ""},
 		{"engine", code, "github.com/prometheus/client_golang/prometheus", "modules"},
 		{"engine/kv", code, "github.com/cockroachdb/pebble", "modules"},
@@ -292,6 +293,8 @@ func violations(module string, order stages, u unit) []string {
 		switch {
 		case !u.test && impure(u.dir, imp):
 			why = "it must stay pure"
+		case imp == "sync/atomic" && u.dir != "internal/aligned":
+			why = "use go.uber.org/atomic, and internal/aligned for 64 bits"
 		case ours:
 			why = checkOurs(order, u, imp)
 		case !u.test && !mayUseModule(u.dir, imp):

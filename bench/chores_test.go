@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,8 +13,10 @@ import (
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/ops/nodeconfig"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // BenchmarkChores measures how long routine work takes in three processes with a million keys, and what it costs another
@@ -117,7 +118,7 @@ func (c *chores) measure(name string, chore func()) {
 
 // write adds keys of 200 bytes in random order, from 4,096 callers. They expire at the deadline, unless that is zero.
 func (c *chores) write(prefix string, keys int64, deadline time.Time) {
-	var next atomic.Int64
+	var next aligned.Int64
 	var callers sync.WaitGroup
 	for range 4096 {
 		callers.Go(func() {

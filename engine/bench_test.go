@@ -10,10 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/atomic"
-
 	"github.com/paxbench/paxbench/engine/internal/measure"
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -262,7 +261,7 @@ func delayingProxy(b *testing.B, addr string, delay time.Duration, rate int) str
 // closedLoop keeps a fixed number of commands in flight, and sends them to its groups in turn.
 type closedLoop struct {
 	done   chan struct{}
-	failed atomic.Int64
+	failed aligned.Int64
 }
 
 func (l *closedLoop) CommandDone(r *CommandResult) {

@@ -2,12 +2,12 @@ package engine
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/internal/await"
+	"go.uber.org/atomic"
 )
 
 // upkeeper runs the job of a state machine that is an upkeep.Machine. It implements upkeep.Host.

@@ -7,7 +7,6 @@ import (
 	"net"
 	"runtime"
 	"sync"
-	stdatomic "sync/atomic"
 	"time"
 
 	"go.uber.org/atomic"
@@ -60,9 +59,9 @@ type Node struct {
 	limits        Limits
 	storeMemory   upkeep.StoreMemory
 	busy          replica.Load
-	gate          pacing.Gate     // keeps the batch interval
-	snapshotting  atomic.Int32    // snapshots being written
-	snapshotsSent stdatomic.Int32 // snapshots being sent
+	gate          pacing.Gate  // keeps the batch interval
+	snapshotting  atomic.Int32 // snapshots being written
+	snapshotsSent atomic.Int32 // snapshots being sent
 
 	// What Open has found in the data directory.
 	repairs        *datadir.Repairs

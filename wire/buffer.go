@@ -4,9 +4,10 @@ import (
 	"fmt"
 	"math/bits"
 	"sync"
-	"sync/atomic"
 
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/machine"
+	"go.uber.org/atomic"
 )
 
 // Buffer is a pooled, reference-counted byte buffer. Get returns it with one reference. Code that keeps a buffer beyond
@@ -32,7 +33,7 @@ const (
 var pools [classCount]sync.Pool
 
 // outstanding counts the buffers in use. Maintaining it costs one atomic add per Get and one per final Release.
-var outstanding atomic.Int64
+var outstanding aligned.Int64
 
 // Outstanding returns the number of unreleased buffers in the process. Tests use it to check for leaks after Close.
 func Outstanding() int64 { return outstanding.Load() }

@@ -1,8 +1,7 @@
 package load
 
 import (
-	"sync/atomic"
-
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -11,7 +10,7 @@ import (
 func NewDiscard() Target { return &discard{session: wire.SessionID(discards.Add(1)) << 16} }
 
 // discards counts the discard targets, to give each one a different session.
-var discards atomic.Uint64
+var discards aligned.Uint64
 
 type discard struct {
 	session wire.SessionID

@@ -2,10 +2,11 @@ package load
 
 import (
 	"runtime"
-	"sync/atomic"
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+	"github.com/paxbench/paxbench/internal/aligned"
+	"go.uber.org/atomic"
 )
 
 // latencyMax is the largest value that a histogram holds. Larger or negative samples are clamped and counted.
@@ -56,9 +57,9 @@ type recorder struct {
 	live atomic.Pointer[phaseStats]
 	held *phaseStats // the value taken from live by the begin method, until the end method puts it back
 
-	outstanding atomic.Int64 // operations in flight
-	backlog     atomic.Int64 // operations that are due but have no outcome yet
-	ended       atomic.Bool  // the worker has issued all of its operations
+	outstanding aligned.Int64 // operations in flight
+	backlog     aligned.Int64 // operations that are due but have no outcome yet
+	ended       atomic.Bool   // the worker has issued all of its operations
 }
 
 // intervalStats counts the operations that completed in one interval.

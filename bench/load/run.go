@@ -7,13 +7,14 @@ import (
 	"runtime"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"github.com/paxbench/paxbench/engine/workload"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // run holds the state of one call to Run.
@@ -27,11 +28,11 @@ type run struct {
 	base   time.Time
 	// measure is the time at which measurement starts. With Config.Settle, it is initially the end of the longest
 	// allowed warm-up, and is moved earlier once the throughput is steady.
-	measure atomic.Int64
+	measure aligned.Int64
 	origin  int64 // initial value of measure; times in Config.History are relative to it
 	// stop is the time at which the load ends. Operations that are due at or after it are not sent. If only Config.Ops
 	// limits the load, stop is the constant never.
-	stop    atomic.Int64
+	stop    aligned.Int64
 	open    bool
 	limited bool // Config.Ops is set
 

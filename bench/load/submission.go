@@ -2,11 +2,11 @@ package load
 
 import (
 	"slices"
-	"sync/atomic"
 
 	"github.com/paxbench/paxbench/engine/history"
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // submission is one request to a target: a block, a single command, a query or a list of queries. Submissions are

@@ -2,8 +2,10 @@ package load
 
 import (
 	"math"
-	"sync/atomic"
 	"time"
+
+	"github.com/paxbench/paxbench/internal/aligned"
+	"go.uber.org/atomic"
 )
 
 // Timeline is a fine-grained record of a run's acknowledgements, used to measure unavailability. Times are in
@@ -31,12 +33,12 @@ const (
 type timeline struct {
 	width  int64
 	chunks [timelineChunks]atomic.Pointer[timelineBuckets]
-	last   atomic.Int64 // highest bucket used
+	last   aligned.Int64 // highest bucket used
 }
 
 type timelineBuckets struct {
 	done  [timelineChunk]atomic.Uint32
-	first [timelineChunk]atomic.Int64 // earliest acknowledgement time + 1, or 0 if there is none
+	first [timelineChunk]aligned.Int64 // earliest acknowledgement time + 1, or 0 if there is none
 }
 
 // newTimeline returns a timeline with 1 ms buckets. If those cannot cover length, it widens them by powers of ten.

@@ -5,9 +5,9 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/clock"
 )
@@ -50,7 +50,7 @@ type flow struct {
 
 	mu       sync.Mutex
 	line     []chunk       // the chunks that the writer has not taken yet
-	inflight atomic.Int64  // the bytes that were read and not yet released, with chunkOverhead
+	inflight aligned.Int64 // the bytes that were read and not yet released, with chunkOverhead
 	added    chan struct{} // signals that line has grown
 	released chan struct{} // signals that inflight has shrunk
 	gone     chan struct{} // closed when the reader has added the last chunk

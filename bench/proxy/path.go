@@ -4,8 +4,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"time"
+
+	"github.com/paxbench/paxbench/internal/aligned"
 )
 
 // Cut specifies whether a path is cut and, if so, what happens to its bytes.
@@ -38,7 +39,7 @@ type Conditions struct {
 
 // Path is one direction between two endpoints. It is safe for concurrent use.
 type Path struct {
-	delivered, swallowed, resets atomic.Uint64 // see Stats
+	delivered, swallowed, resets aligned.Uint64 // see Stats
 
 	network Network // constant
 

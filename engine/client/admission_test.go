@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -373,7 +373,7 @@ func recoverFromOverload(t *testing.T, deep bool, clients int) {
 		log.run(every, every, stop)
 	}()
 
-	var done, unknown, refused atomic.Int64
+	var done, unknown, refused aligned.Int64
 	var wait sync.WaitGroup
 	offer := func(gap, length time.Duration) {
 		begin := time.Now()

@@ -9,11 +9,11 @@ import (
 	"net"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -252,7 +252,7 @@ func BenchmarkGroups(b *testing.B) {
 
 // runCallers runs b.N commands, with one goroutine for each entry of clients.
 func runCallers(b *testing.B, clients []*Client) {
-	var started atomic.Int64
+	var started aligned.Int64
 	var all sync.WaitGroup
 	cmd := make([]byte, 16)
 	b.ReportAllocs()

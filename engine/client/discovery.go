@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -65,7 +65,7 @@ type destination struct {
 // clientSet is the state that the clients with one destination share.
 type clientSet struct {
 	destination destination
-	heardAt     atomic.Int64 // when a client last heard directly from a leader
+	heardAt     aligned.Int64 // when a client last heard directly from a leader
 
 	// These fields are guarded by clientSets.mu. Clients that list the addresses in another order have their own discovery,
 	// because in the modes without a leader the order decides which node a client uses.

@@ -7,11 +7,12 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // Welcome is a node's answer to a Hello request. It describes the node and its view of the cluster.
@@ -91,7 +92,7 @@ type link struct {
 	results results // used only by the reader goroutine
 	fault   error   // the protocol violation that made the reader close the connection
 
-	helloAt atomic.Int64 // when the unanswered Hello was sent, or 0 if there is none
+	helloAt aligned.Int64 // when the unanswered Hello was sent, or 0 if there is none
 
 	forwarding atomic.Bool // the node has been asked to serve this client even if it does not lead; see relay.go
 

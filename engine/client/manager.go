@@ -2,10 +2,10 @@ package client
 
 import (
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/netutil"
 )
@@ -23,7 +23,7 @@ type manager struct {
 }
 
 // clients is the number of open clients in this process.
-var clients atomic.Int64
+var clients aligned.Int64
 
 func newManager(c *Client) *manager {
 	return &manager{c: c, events: make(chan event), search: newSearch(&c.c, jitter)}

@@ -3,13 +3,13 @@ package client_test
 import (
 	"context"
 	"net"
-	"sync/atomic"
 	"testing"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
+	"go.uber.org/atomic"
 )
 
 // firewall is a dialer whose connections to one address silently lose everything that the client sends.

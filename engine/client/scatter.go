@@ -2,7 +2,8 @@ package client
 
 import (
 	"errors"
-	"sync/atomic"
+
+	"github.com/paxbench/paxbench/internal/aligned"
 )
 
 // scattered tracks a list of queries that are answered separately, because some are slow.
@@ -10,7 +11,7 @@ type scattered struct {
 	c      *Client
 	q      query // a copy of the original list
 	pieces []piece
-	left   atomic.Int64 // number of unfinished queries
+	left   aligned.Int64 // number of unfinished queries
 }
 
 // piece holds the result of one query of a scattered list.

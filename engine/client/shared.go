@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -24,7 +24,7 @@ type Connections struct {
 	mu    sync.Mutex
 	conns map[string][]*sharedConn // keyed by address
 
-	searching atomic.Int64 // number of clients that are searching for their leader
+	searching aligned.Int64 // number of clients that are searching for their leader
 }
 
 // searchPausePerClient slows down leader searches when many clients search at once. The pause between two rounds of a
@@ -59,7 +59,7 @@ type sharedConn struct {
 	conn  *transport.ClientConn
 	err   error
 
-	heardAt atomic.Int64 // when the last frame of any group arrived
+	heardAt aligned.Int64 // when the last frame of any group arrived
 
 	// groups lists every group that has used this connection. A group may not rejoin, because it could receive the
 	// replies to its earlier requests. groups and joined are guarded by Connections.mu.

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"net"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
@@ -109,7 +109,7 @@ func TestFullLink(t *testing.T) {
 					dialer: &slowLink{Dialer: f.dialer, bitsPerSecond: x.mbit * 1e6, roundTrip: x.roundTrip}})
 				defer c.Close()
 				const length = time.Minute
-				var done, unknown atomic.Int64
+				var done, unknown aligned.Int64
 				var wait sync.WaitGroup
 				start, value := time.Now(), make([]byte, x.size)
 				for range x.callers {

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"sync/atomic"
 
 	"github.com/paxbench/paxbench/engine/internal/job"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // Result is the outcome of one command or query. It and the memory it points to are valid only until the callback

@@ -7,13 +7,13 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/engine/workload"
+	"github.com/paxbench/paxbench/internal/aligned"
 	disk "github.com/paxbench/paxbench/internal/machine"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
@@ -130,7 +130,7 @@ func benchmark(b *testing.B, nodes, callers int, w workload.Workload, newCaller 
 	// A deadline for each call would add to the measured allocations, and go test -timeout does not apply to benchmarks.
 	stalled := time.AfterFunc(timeout, func() { fail(fmt.Errorf("no call returned for %v", timeout)) })
 	defer stalled.Stop()
-	var next atomic.Int64
+	var next aligned.Int64
 	latencies := make([]time.Duration, b.N)
 	var wg sync.WaitGroup
 	b.ReportAllocs()

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,6 +17,7 @@ import (
 	"github.com/paxbench/paxbench/engine/workload"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // TestBenchmark plants a tail of slow calls and large allocations, and checks that the figures show them. A call that

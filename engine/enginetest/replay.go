@@ -8,11 +8,12 @@ import (
 	"path/filepath"
 	"runtime"
 	"strconv"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/aligned"
+	"go.uber.org/atomic"
 )
 
 // replay executes a group's history again, on state machines outside the cluster. A cluster takes snapshots, restores
@@ -42,8 +43,8 @@ type replay struct {
 	replies engine.Replies
 	err     error
 
-	played   atomic.Int64 // counts the steps of all runs
-	sleeping mutex        // held while the replay itself lets time pass
+	played   aligned.Int64 // counts the steps of all runs
+	sleeping mutex         // held while the replay itself lets time pass
 }
 
 // replayCall identifies a call at a point. index tells the commands of one step apart.

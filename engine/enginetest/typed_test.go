@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"maps"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/typed"
+	"github.com/paxbench/paxbench/internal/aligned"
 )
 
 // failures is a recorder that ignores skipped checks.
@@ -20,7 +20,7 @@ func (*failures) Logf(string, ...any) {}
 
 // A mistake in a typed command must fail the test even if no result shows it, and even with a single node.
 func TestTypedMistakes(t *testing.T) {
-	var calls atomic.Int64
+	var calls aligned.Int64
 	count := func(s *int64, _ map[int]int) { *s = calls.Add(1) }
 	for _, x := range []struct {
 		nodes   int

@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"sync/atomic"
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -50,9 +50,9 @@ type Writer struct {
 	queue  chan *chunk
 	free   chan *chunk
 	over   chan struct{}
-	ops    atomic.Uint64
-	cut    atomic.Int64
-	drop   atomic.Uint64
+	ops    aligned.Uint64
+	cut    aligned.Int64
+	drop   aligned.Uint64
 
 	// The remaining fields are owned by the writing goroutine.
 	dst   io.Writer

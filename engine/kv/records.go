@@ -1,9 +1,9 @@
 package kv
 
 import (
-	"sync/atomic"
-
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/machine"
+	"go.uber.org/atomic"
 )
 
 // records stores records by position, and supports cheap read-only views for snapshots. One goroutine owns it. Other
@@ -58,7 +58,7 @@ const (
 )
 
 func newRecords() records {
-	return records{rows: &table[ref]{}, long: &table[record]{}, live: new(atomic.Int32), sweep: sweep{at: new(atomic.Int64)}}
+	return records{rows: &table[ref]{}, long: &table[record]{}, live: new(atomic.Int32), sweep: sweep{at: new(aligned.Int64)}}
 }
 
 // len returns the number of positions.

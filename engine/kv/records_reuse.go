@@ -3,7 +3,8 @@ package kv
 import (
 	"math/bits"
 	"sync"
-	"sync/atomic"
+
+	"github.com/paxbench/paxbench/internal/aligned"
 )
 
 // A write to a record that a snapshot may still read goes to a copy. This file lets the copies of long records
@@ -13,7 +14,7 @@ import (
 // sweep follows a snapshot that reads each record once, in the order of their positions.
 type sweep struct {
 	// at is one more than the position that the snapshot has reached, or 0 if there is no such snapshot.
-	at *atomic.Int64
+	at *aligned.Int64
 
 	// replaced holds the records that only the snapshot can still read, by their position divided by sweepStep. The
 	// first done elements are empty.

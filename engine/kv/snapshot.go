@@ -12,10 +12,10 @@ import (
 	"math"
 	"runtime"
 	"slices"
-	"sync/atomic"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -75,12 +75,12 @@ type memorySnapshot struct {
 	view    recordsView
 	head    head
 	numbers rowNumbers
-	sweep   *atomic.Int64 // see sweep.at
+	sweep   *aligned.Int64 // see sweep.at
 }
 
 func (s *memorySnapshot) Release() { s.view.release() }
 
-func (s *memorySnapshot) WriteTo(w io.Writer) (int64, error) { return s.write(w, new(atomic.Int64)) }
+func (s *memorySnapshot) WriteTo(w io.Writer) (int64, error) { return s.write(w, new(aligned.Int64)) }
 
 func (s *memorySnapshot) WriteOnce(w io.Writer) (int64, error) {
 	defer s.sweep.Store(0)
@@ -88,7 +88,7 @@ func (s *memorySnapshot) WriteOnce(w io.Writer) (int64, error) {
 }
 
 // write writes the snapshot, and publishes its progress in at.
-func (s *memorySnapshot) write(w io.Writer, at *atomic.Int64) (int64, error) {
+func (s *memorySnapshot) write(w io.Writer, at *aligned.Int64) (int64, error) {
 	v := &s.view
 	v.copyRefs()
 	return writeSnapshot(w, s.head, func(yield func(uint64, record) bool) {

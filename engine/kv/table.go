@@ -2,7 +2,8 @@ package kv
 
 import (
 	"slices"
-	"sync/atomic"
+
+	"go.uber.org/atomic"
 )
 
 // The sizes of the table's two levels. While a view is open, a write copies a page, so pages are small enough that the

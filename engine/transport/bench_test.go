@@ -3,9 +3,9 @@ package transport
 import (
 	"context"
 	"fmt"
-	"sync/atomic"
 	"testing"
 
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -29,7 +29,7 @@ func BenchmarkOneWay(b *testing.B) {
 	for _, size := range []int{64, 1 << 10, 64 << 10, 1 << 20} {
 		b.Run(fmt.Sprintf("%dB", size), func(b *testing.B) {
 			window := int64(max(16, min(1024, 8<<20/size)))
-			var received atomic.Int64
+			var received aligned.Int64
 			space := make(chan struct{}, 1)
 			x, _ := benchPair(b, discard, func(_ wire.NodeID, f *wire.Buffer) {
 				f.Release()
@@ -132,7 +132,7 @@ func BenchmarkLoopback(b *testing.B) {
 	l := NewLoopback(1)
 	defer l.Close()
 	x, y := l.Node(1), l.Node(2)
-	var received atomic.Int64
+	var received aligned.Int64
 	y.Serve(func(_ wire.NodeID, f *wire.Buffer) {
 		f.Release()
 		received.Add(1)

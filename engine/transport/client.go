@@ -10,14 +10,15 @@ import (
 	"net"
 	"runtime"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/internal/netutil"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // ClientHandler receives the frames of a ClientConn and is notified when it closes.
@@ -57,7 +58,7 @@ type ClientConn struct {
 	report func(Reject, string, error) // counts and logs a rejection; nil at the client's end
 
 	queue     *batching.Mailbox[*wire.Buffer]
-	unwritten atomic.Int64    // bytes that are queued or being written
+	unwritten aligned.Int64   // bytes that are queued or being written
 	total     *budget.Account // queued bytes; shared by all client connections of a node
 	totalMax  int64
 

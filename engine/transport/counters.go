@@ -1,23 +1,22 @@
 package transport
 
 import (
-	"sync/atomic"
-
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // counters holds the atomic counters behind Stats. Hot paths update them once per batch of frames.
 type counters struct {
-	framesSent, bytesSent         atomic.Uint64
-	framesReceived, bytesReceived atomic.Uint64
+	framesSent, bytesSent         aligned.Uint64
+	framesReceived, bytesReceived aligned.Uint64
 
-	clientFramesSent, clientBytesSent         atomic.Uint64
-	clientFramesReceived, clientBytesReceived atomic.Uint64
+	clientFramesSent, clientBytesSent         aligned.Uint64
+	clientFramesReceived, clientBytesReceived aligned.Uint64
 
-	connects, disconnects, dialErrors atomic.Uint64
+	connects, disconnects, dialErrors aligned.Uint64
 
-	dropped  [drops]atomic.Uint64
-	rejected [rejects]atomic.Uint64
+	dropped  [drops]aligned.Uint64
+	rejected [rejects]aligned.Uint64
 }
 
 func (c *counters) drop(d Drop, n int) { c.dropped[d].Add(uint64(n)) }

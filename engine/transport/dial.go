@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/internal/netutil"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // route is the list of addresses at which a link dials its peer. To change the list, the link replaces the route and

@@ -5,11 +5,12 @@ import (
 	"net"
 	"net/netip"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // TestPeerMoves checks that Reach corrects a wrong address and follows a peer that has moved, and that no frame sent
@@ -100,7 +101,7 @@ func TestNameIsLookedUp(t *testing.T) {
 	if err != nil {
 		t.Skip("127.0.0.2 is not here: ", err)
 	}
-	var asked atomic.Int64
+	var asked aligned.Int64
 	var at atomic.Pointer[netip.Addr]
 	move := func(ip string) { a := netip.MustParseAddr(ip); at.Store(&a) }
 	move("127.0.0.1")

@@ -2,9 +2,9 @@ package transport
 
 import (
 	"encoding/binary"
-	"sync/atomic"
 
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // direct is a connection's state for direct writes, which bypass fastrpc's worker goroutine. When little data is

@@ -2,11 +2,11 @@ package transport
 
 import (
 	"net"
-	"sync/atomic"
 	"testing"
 
 	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // TestPeerGone checks that PeerGone reports a peer that exits. The report lets followers replace a dead leader without

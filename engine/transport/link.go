@@ -11,12 +11,13 @@ import (
 	"net"
 	"runtime"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/paxbench/paxbench/batching"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // link sends frames to one peer. It consists of a bounded queue and a fastrpc client that maintains one connection.
@@ -27,7 +28,7 @@ type link struct {
 	slot  *slot
 	queue *batching.Mailbox[*wire.Buffer]
 	state atomic.Int32
-	runID atomic.Uint64 // run ID of the process that last answered at the peer's address, or 0
+	runID aligned.Uint64 // run ID of the process that last answered at the peer's address, or 0
 
 	ctx  context.Context // canceled by close
 	stop context.CancelFunc

@@ -2,19 +2,19 @@ package transport
 
 import (
 	"net"
-	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // fakePeer accepts connections on ln until the test ends, and calls the given function for each one. It returns a
 // counter of the accepted connections.
-func fakePeer(t *testing.T, ln net.Listener, treat func(net.Conn)) *atomic.Int64 {
+func fakePeer(t *testing.T, ln net.Listener, treat func(net.Conn)) *aligned.Int64 {
 	t.Helper()
-	calls := new(atomic.Int64)
+	calls := new(aligned.Int64)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)

@@ -5,11 +5,11 @@ import (
 	"io"
 	"maps"
 	"net"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // This file checks that peer connections deliver what is written to them. TCP cannot tell, because a proxy or a tunnel

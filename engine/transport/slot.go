@@ -5,11 +5,11 @@ import (
 	"errors"
 	"net"
 	"sync"
-	"sync/atomic"
 
 	"github.com/valyala/fastrpc"
 
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // A slot is a reusable fastrpc.Client, used by one link at a time. It has nothing to do with log slots. A

@@ -10,14 +10,15 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/internal/machine"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // TCP is the Transport between processes. On a single port, it speaks fastrpc with peers and a plain stream of frames
@@ -290,8 +291,8 @@ func (t *TCP) reject(why Reject, addr string, err error) {
 // rateLogger logs at most one line per second, so that remote hosts cannot flood the log.
 type rateLogger struct {
 	log   *slog.Logger
-	next  atomic.Int64 // earliest time of the next line, on the monotonic clock
-	muted atomic.Uint64
+	next  aligned.Int64 // earliest time of the next line, on the monotonic clock
+	muted aligned.Uint64
 
 	mu     sync.Mutex
 	logged map[string]int64 // when each key that warnOnce has logged last occurred, on the monotonic clock

@@ -9,10 +9,11 @@ import (
 	"math/big"
 	"net/netip"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"go.uber.org/atomic"
 )
 
 // slowValue takes two seconds to encode itself.

@@ -13,15 +13,16 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 var paxbench string
@@ -78,7 +79,7 @@ func (c *cluster) awaitLateStatus(text string, delay time.Duration) {
 
 // A node that is closed under load must leave no command for the next build to execute.
 func TestCloseLeavesNothingToReplay(t *testing.T) {
-	var executed atomic.Int64
+	var executed aligned.Int64
 	counted := bank(0, 0, nil, func(s *account, env Env, n int) int {
 		executed.Add(1)
 		return addToSum(s, env, n)

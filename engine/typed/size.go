@@ -2,9 +2,9 @@ package typed
 
 import (
 	"log/slog"
-	"sync/atomic"
 
 	"github.com/paxbench/paxbench/engine/typed/internal/codec"
+	"github.com/paxbench/paxbench/internal/aligned"
 )
 
 // These are the sizes of the largest encoded state that the package suits. docs/embed/typed.md has the measurement.
@@ -16,8 +16,8 @@ const (
 // sizeWatch follows the size of the encoded state. It is safe for concurrent use.
 type sizeWatch struct {
 	recommended int64
-	last        atomic.Int64
-	warned      atomic.Int64 // the size at the last warning
+	last        aligned.Int64
+	warned      aligned.Int64 // the size at the last warning
 }
 
 func newSizeWatch(clones bool) *sizeWatch {

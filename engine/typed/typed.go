@@ -22,10 +22,10 @@ package typed
 import (
 	"fmt"
 	"reflect"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/typed/internal/codec"
+	"go.uber.org/atomic"
 )
 
 // Env is what a function may depend on besides the state and its argument. A query gets the Env of the last command or

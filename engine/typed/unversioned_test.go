@@ -2,11 +2,11 @@ package typed
 
 import (
 	"os"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
@@ -107,7 +107,7 @@ func TestRollbackOfOutvotedCanaries(t *testing.T) {
 func TestStatusRepairsThreeStates(t *testing.T) {
 	testutil.Long(t)
 	const chosen = 2
-	var calls atomic.Int64
+	var calls aligned.Int64
 	app := New[account]()
 	NewCommand(app, "add", func(s *account, env Env, n int) (int, error) { return addToSum(s, env, n*int(calls.Add(1))), nil })
 	declareSum(app)

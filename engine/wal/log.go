@@ -8,13 +8,14 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // Log is a node's write-ahead log. It holds the records of all of the node's Paxos groups. Call Open, then Replay, then
@@ -38,14 +39,14 @@ type Log struct {
 	sticky  atomic.Pointer[error]
 	members atomic.Pointer[[]wire.NodeID]
 
-	segmentLimit atomic.Int64 // see LimitSegments
+	segmentLimit aligned.Int64 // see LimitSegments
 
 	// syncMu is held while the active segment is synced or replaced, so that the background sync of the Interval policy
 	// never uses a closed file.
 	syncMu   sync.Mutex
 	active   active
-	appended atomic.Uint64 // LSN of the last record written. Invariant: durable <= appended.
-	durable  atomic.Uint64 // LSN of the last record covered by a completed fdatasync
+	appended aligned.Uint64 // LSN of the last record written. Invariant: durable <= appended.
+	durable  aligned.Uint64 // LSN of the last record covered by a completed fdatasync
 
 	rotation *rotation // an unfinished switch to the next segment, or nil
 

@@ -1,8 +1,7 @@
 package wal
 
 import (
-	"sync/atomic"
-
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -22,8 +21,8 @@ type Stats struct {
 }
 
 type stats struct {
-	fsyncs, groups, records, bytes, written, recycled, created, removed atomic.Uint64
-	live, spare, size                                                   atomic.Int64
+	fsyncs, groups, records, bytes, written, recycled, created, removed aligned.Uint64
+	live, spare, size                                                   aligned.Int64
 }
 
 // Stats returns the current counters. It is safe to call from any goroutine. Each counter is read atomically, but the

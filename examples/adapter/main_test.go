@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,6 +19,7 @@ import (
 	"github.com/paxbench/paxbench/bench/system"
 	"github.com/paxbench/paxbench/engine/history"
 	"github.com/paxbench/paxbench/internal/test/testutil"
+	"go.uber.org/atomic"
 )
 
 // These tests run the example, and with it the benchmark's side of every adapter, with real processes. The test binary

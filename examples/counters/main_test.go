@@ -16,13 +16,13 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/custom"
 	"github.com/paxbench/paxbench/internal/test/testutil"
+	"go.uber.org/atomic"
 )
 
 var kills = flag.Int("kills", 3, "number of processes to kill")

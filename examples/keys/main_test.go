@@ -12,12 +12,12 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/paxbench/paxbench/internal/test/testutil"
+	"go.uber.org/atomic"
 )
 
 // asService is the environment variable that makes the test binary run as the service.

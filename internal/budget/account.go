@@ -1,11 +1,13 @@
 package budget
 
-import "sync/atomic"
+import (
+	"github.com/paxbench/paxbench/internal/aligned"
+)
 
 // Account counts the bytes that one holder has in a part. It is safe for concurrent use once Part is set.
 type Account struct {
 	Part *Part
-	used atomic.Int64
+	used aligned.Int64
 }
 
 // Used returns the bytes that the holder has.

@@ -2,13 +2,14 @@ package budget
 
 import (
 	"math"
-	"sync/atomic"
+
+	"github.com/paxbench/paxbench/internal/aligned"
 )
 
 // pool is the memory that several parts have in common, beyond their reserves.
 type pool struct {
 	size     int64
-	borrowed atomic.Int64 // the sum of what the parts hold beyond their reserves
+	borrowed aligned.Int64 // the sum of what the parts hold beyond their reserves
 }
 
 // borrowDivisor limits a part to a third of the pool's memory that the other parts have not borrowed. Some is therefore
@@ -29,7 +30,7 @@ type Part struct {
 	share   int64
 	aside   int64
 	portion int64 // one holder's part of aside
-	used    atomic.Int64
+	used    aligned.Int64
 }
 
 // unlimited leaves space for arithmetic.

@@ -8,13 +8,13 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync/atomic"
 
 	"github.com/paxbench/paxbench/internal/machine"
 	"github.com/paxbench/paxbench/internal/render"
 	"github.com/paxbench/paxbench/internal/setting"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"go.uber.org/atomic"
 )
 
 // The help lists commands in the order in which NewRoot adds them, with the most important first.

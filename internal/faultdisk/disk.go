@@ -8,10 +8,11 @@ package faultdisk
 import (
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
+	"github.com/paxbench/paxbench/internal/aligned"
+	"go.uber.org/atomic"
 	"golang.org/x/sys/unix"
 )
 
@@ -61,7 +62,7 @@ func (c Counts) Minus(o Counts) Counts {
 
 // Disk holds the current conditions of a node's file systems. It is safe for concurrent use.
 type Disk struct {
-	slowed, stalled, failed, refused atomic.Uint64
+	slowed, stalled, failed, refused aligned.Uint64
 	torn                             atomic.Bool
 
 	mu      sync.Mutex

@@ -3,8 +3,10 @@ package machine
 import (
 	"os"
 	"strings"
-	"sync/atomic"
 	"unsafe"
+
+	"github.com/paxbench/paxbench/internal/aligned"
+	"go.uber.org/atomic"
 )
 
 // This file asks Linux for huge pages for the engine's large allocations: log buffers, store records and the buffers
@@ -24,7 +26,7 @@ const (
 
 var (
 	off       = strings.Contains(os.Getenv("GODEBUG"), "disablethp=1")
-	allocated atomic.Int64
+	allocated aligned.Int64
 	last      atomic.Uintptr // end address of the range most recently passed to advise
 )
 

@@ -1,6 +1,8 @@
 package machine
 
-import "sync/atomic"
+import (
+	"go.uber.org/atomic"
+)
 
 // This file divides the limit between the stores on disk and everything that accepts clients.
 

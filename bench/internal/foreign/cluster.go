@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/internal/fault"
@@ -21,6 +20,7 @@ import (
 	"github.com/paxbench/paxbench/bench/system"
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // Limits for questions to the nodes.

@@ -9,12 +9,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/internal/runner"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/system"
+	"github.com/paxbench/paxbench/internal/aligned"
+	"go.uber.org/atomic"
 )
 
 // generator is the runner.Generator of an adapter process. It is the only one that uses its share of the keys, so it
@@ -31,9 +32,9 @@ type generator struct {
 	values    []load.Values // of every load so far; they differ at most in size
 	measuring int64         // the start of the last measurement, on the history's clock
 
-	writes    atomic.Uint64 // the load's writes so far
-	witnesses atomic.Uint32 // how many of them were witnesses
-	witnessed atomic.Int64  // the time of the last witness
+	writes    aligned.Uint64 // the load's writes so far
+	witnesses atomic.Uint32  // how many of them were witnesses
+	witnessed aligned.Int64  // the time of the last witness
 }
 
 func openGenerator(ctx context.Context, s system.System, spec generatorSpec, l load.Config) (*generator, error) {

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/system"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/await"
 )
 
@@ -29,8 +29,8 @@ type router struct {
 	stop    context.CancelFunc
 	running sync.WaitGroup
 
-	used    atomic.Int64 // when the last operation started, on the history's clock
-	waiting atomic.Int64 // when the first operation since the last success started, or 0
+	used    aligned.Int64 // when the last operation started, on the history's clock
+	waiting aligned.Int64 // when the first operation since the last success started, or 0
 
 	mu sync.Mutex
 	// claims lists the nodes that last said they lead, oldest claim first. A replaced leader that hangs or is cut off

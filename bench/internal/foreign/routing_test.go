@@ -3,18 +3,18 @@ package foreign
 import (
 	"context"
 	"errors"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/system"
+	"github.com/paxbench/paxbench/internal/aligned"
 )
 
 // elected is a system in which only the leader accepts writes, and node 1 never stops claiming to lead.
 type elected struct {
 	system.System
-	leader, statuses, open atomic.Int64
+	leader, statuses, open aligned.Int64
 }
 
 func (s *elected) Status(_ context.Context, _ system.Cluster, node int) (system.Status, error) {

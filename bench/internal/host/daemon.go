@@ -6,9 +6,10 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"time"
+
+	"go.uber.org/atomic"
 )
 
 // Daemon is one run of a node's process, from its start to its exit. Its errors include the end of the node's log.

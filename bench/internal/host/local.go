@@ -11,12 +11,12 @@ import (
 	"os/exec"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/paxbench/paxbench/bench/env"
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/child"
 	"github.com/paxbench/paxbench/internal/netutil"
+	"go.uber.org/atomic"
 )
 
 // Local is this machine, used without an agent. Its ports are on the loopback interface.

@@ -2,13 +2,14 @@ package host
 
 import (
 	"strings"
-	"sync/atomic"
 	"testing"
+
+	"github.com/paxbench/paxbench/internal/aligned"
 )
 
 // Only a process that was killed while the kernel counted an OOM kill may be blamed on the memory.
 func TestOOMKillIsExplained(t *testing.T) {
-	var kills atomic.Int64
+	var kills aligned.Int64
 	kills.Store(3)
 	defer func(real func() int64) { oomKills = real }(oomKills)
 	oomKills = kills.Load

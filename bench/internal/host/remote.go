@@ -11,13 +11,13 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/hashicorp/yamux"
 
 	"github.com/paxbench/paxbench/bench/env"
+	"go.uber.org/atomic"
 )
 
 // remote is a Host that an agent serves.

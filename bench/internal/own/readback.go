@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/internal/runner"
@@ -19,6 +18,7 @@ import (
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // Timeouts for reading back a replica after the load.

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/env"
@@ -17,6 +16,7 @@ import (
 	"github.com/paxbench/paxbench/bench/internal/host"
 	"github.com/paxbench/paxbench/bench/load"
 	"github.com/paxbench/paxbench/bench/result"
+	"go.uber.org/atomic"
 )
 
 // ClusterDir is the subdirectory of a run's directory that holds the nodes' data.

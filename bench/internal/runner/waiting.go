@@ -2,10 +2,10 @@ package runner
 
 import (
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/result"
+	"github.com/paxbench/paxbench/internal/aligned"
 )
 
 // A long wait is first logged after waitingFirst, and then every waitingAgain.
@@ -39,8 +39,8 @@ func (c *Config) Waiting(what func() string) (over func()) {
 
 // Tally counts the keys that a fill or an audit has handled. It is safe for concurrent use.
 type Tally struct {
-	Done  atomic.Int64
-	Total atomic.Int64 // 0 until it is known
+	Done  aligned.Int64
+	Total aligned.Int64 // 0 until it is known
 }
 
 // Restart begins a new step with total keys.

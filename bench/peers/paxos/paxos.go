@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/peers/peer"
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -42,7 +42,7 @@ type replica struct {
 	node    *engine.Node
 	group   *engine.Group
 	machine *machine
-	now     atomic.Int64 // one clock reading, shared by commands that complete together
+	now     aligned.Int64 // one clock reading, shared by commands that complete together
 }
 
 // open starts a node and returns its replica of each group.

@@ -2,18 +2,19 @@ package peer
 
 import (
 	"errors"
-	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/paxbench/paxbench/internal/aligned"
 )
 
 // echo is a fake replica that completes operations immediately on background goroutines. If failFrom is set, it fails
 // them once that many have been proposed.
 type echo struct {
 	queue    chan *Op
-	proposed atomic.Int64
-	most     atomic.Int64
-	inFlight atomic.Int64
+	proposed aligned.Int64
+	most     aligned.Int64
+	inFlight aligned.Int64
 	failFrom int64
 }
 

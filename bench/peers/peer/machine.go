@@ -3,7 +3,8 @@ package peer
 import (
 	"encoding/binary"
 	"fmt"
-	"sync/atomic"
+
+	"github.com/paxbench/paxbench/internal/aligned"
 )
 
 // Engines without native blocks store each operation as one log entry:
@@ -25,8 +26,8 @@ func EntrySize(o *Op) int { return binary.MaxVarintLen32 + len(o.Payload) }
 // entry, where the load stores the operation's number. This costs a few nanoseconds per entry and nothing per command.
 // Calls to Apply must not be concurrent, but State may be called from any goroutine.
 type Machine struct {
-	commands atomic.Uint64
-	digest   atomic.Uint64
+	commands aligned.Uint64
+	digest   aligned.Uint64
 }
 
 // Apply applies a log entry. It returns an error if the entry is malformed.

@@ -3,11 +3,11 @@
 package peer
 
 import (
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/bench/internal/peerstable"
 	"github.com/paxbench/paxbench/internal/await"
+	"go.uber.org/atomic"
 )
 
 // Config describes the replica to open.

@@ -1,9 +1,9 @@
 package peer
 
 import (
-	"sync/atomic"
 	"time"
 
+	"github.com/paxbench/paxbench/internal/aligned"
 	"golang.org/x/sys/unix"
 )
 
@@ -16,8 +16,8 @@ type Prober struct {
 	ops      []Op
 	free     *Op
 	number   uint64
-	first    atomic.Int64
-	commands atomic.Uint64
+	first    aligned.Int64
+	commands aligned.Uint64
 }
 
 // Probed holds a Prober's results. Times come from Monotonic, so they are comparable across processes.

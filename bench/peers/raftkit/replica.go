@@ -9,13 +9,14 @@ import (
 	"math"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/batching"
 	"github.com/paxbench/paxbench/bench/peers/peer"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/raft/v3"
+	"go.uber.org/atomic"
 	"go.uber.org/zap"
 )
 
@@ -113,10 +114,10 @@ type Replica[M, E, H any] struct {
 	readWanted chan struct{}             // capacity 1
 	reading    chan uint64               // receives the result of the latest ReadIndex; used only by loop
 	asked      uint64                    // the number of the latest ReadIndex; used only by loop
-	applied    atomic.Uint64
+	applied    aligned.Uint64
 
 	leads   atomic.Bool
-	compact atomic.Uint64 // the result of compactIndex as of the last tick
+	compact aligned.Uint64 // the result of compactIndex as of the last tick
 	stop    chan struct{}
 	wait    sync.WaitGroup
 }

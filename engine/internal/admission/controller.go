@@ -23,7 +23,6 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/apply"
@@ -34,6 +33,7 @@ import (
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // Host is what a Controller needs from its node. Only Ready may call back into the Controller.

@@ -3,9 +3,9 @@ package admission
 import (
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // An invitation holds for the whole node, so every group must first confirm that the node is not one of its voters. The

@@ -2,10 +2,10 @@ package admission
 
 import (
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/identity"
+	"go.uber.org/atomic"
 )
 
 // Once no old build is left, nothing checks what the new build does with a command of the old version. So commands wait

@@ -2,12 +2,12 @@ package admission
 
 import (
 	"math"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 const (

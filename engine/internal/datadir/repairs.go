@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // Every repair leaves files in the data directory, and is reported until the operator deletes them. They are the files that

@@ -6,9 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync/atomic"
 	"time"
 
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -18,8 +18,8 @@ type StoreWatch struct {
 	Group    wire.GroupID
 	Checked  bool // the store is an api.Checker, and so notices the loss of a single file by itself
 
-	Bytes  atomic.Int64 // the result of the last Measure
-	Tables atomic.Int64 // the part of Bytes that is in the tables of an LSM tree
+	Bytes  aligned.Int64 // the result of the last Measure
+	Tables aligned.Int64 // the part of Bytes that is in the tables of an LSM tree
 
 	names, gone []string // the files at the last call, and those that had disappeared by then
 	goneAt      time.Time

@@ -9,11 +9,11 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/measure"
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"go.uber.org/atomic"
 )
 
 // This file checks a node's own certificate: at the start, and then for renewals and expiry.

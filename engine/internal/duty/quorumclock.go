@@ -4,11 +4,11 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // This file gives a node the time on which a majority of the voters' clocks agree, so that one wrong clock cannot

@@ -5,10 +5,10 @@ import (
 	"math"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // ClockTolerance is how far a node's own clock may be ahead of the majority's and still count. A peer's reading is late by the

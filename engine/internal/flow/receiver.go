@@ -3,10 +3,10 @@ package flow
 import (
 	"fmt"
 	"sync"
-	"sync/atomic"
 
 	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // receiver joins the pieces of a peer's frames. Pieces must arrive in order. A frame with a gap is lost, and the sender

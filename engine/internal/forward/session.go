@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/batching"
@@ -20,6 +19,7 @@ import (
 	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // Group is the interface that a Session needs from its group. Only Wait may block.

@@ -2,8 +2,9 @@ package headroom
 
 import (
 	"runtime/debug"
-	"sync/atomic"
 	"time"
+
+	"go.uber.org/atomic"
 )
 
 // A Collector forces garbage collections while memory is short. An idle process would take minutes to notice that data was

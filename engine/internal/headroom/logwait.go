@@ -4,13 +4,13 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/wal"
 	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/fileutil"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // LogWait tracks whether the node's log is blocked by a transient error, such as a lack of disk space or file

@@ -1,12 +1,14 @@
 package headroom
 
-import "sync/atomic"
+import (
+	"github.com/paxbench/paxbench/internal/aligned"
+)
 
 // A Throttle limits how much the log takes between two measurements. A fast writer would otherwise be refused at a ceiling
 // that is about to rise, or fill the disk with overwrites and refused writes. Admit is safe for concurrent use.
 type Throttle struct {
-	until  atomic.Int64 // blocks wait once the log has written this many bytes; 0 if there is no limit
-	credit atomic.Int64 // what large blocks may still take. One block may overdraw it, and later steps repay that
+	until  aligned.Int64 // blocks wait once the log has written this many bytes; 0 if there is no limit
+	credit aligned.Int64 // what large blocks may still take. One block may overdraw it, and later steps repay that
 }
 
 const (

@@ -2,7 +2,6 @@ package headroom
 
 import (
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/duty"
@@ -11,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // A node measures its resources in every step, or once in idleSteps if it is idle or has ampleRoom.

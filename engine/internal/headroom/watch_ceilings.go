@@ -2,7 +2,6 @@ package headroom
 
 import (
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/api"
@@ -10,6 +9,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // ceilings exchanges capacities with the other voters, and sets the ceilings of the stores that this node leads.

@@ -1,10 +1,9 @@
 package headroom
 
 import (
-	"sync/atomic"
-
 	"github.com/paxbench/paxbench/engine/internal/duty"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // memoryWatch measures the process's memory, and makes the stores give it back when it is tight.

@@ -1,19 +1,20 @@
 package headroom
 
 import (
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/duty"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/internal/aligned"
+	"go.uber.org/atomic"
 )
 
 // receiptPurger removes a store's old receipts of idempotency keys during a shortage. Writes remove them too, but only from
 // the lists that they touch. It implements CommandDone.
 type receiptPurger struct {
 	proposing atomic.Bool
-	dueAt     atomic.Int64
+	dueAt     aligned.Int64
 	part      int
 }
 

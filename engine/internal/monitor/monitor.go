@@ -5,7 +5,6 @@ package monitor
 import (
 	"log/slog"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/duty"
@@ -14,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // Monitor is the node-wide failure detector for a node with several groups. Idle groups quiesce (see

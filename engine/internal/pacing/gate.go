@@ -1,8 +1,9 @@
 package pacing
 
 import (
-	"sync/atomic"
 	"time"
+
+	"github.com/paxbench/paxbench/internal/aligned"
 )
 
 // A Gate keeps a least time between the small batches of one node. When it opens, every group that was waiting may send
@@ -10,7 +11,7 @@ import (
 // concurrent use.
 type Gate struct {
 	fixed              bool
-	interval, openedAt atomic.Int64
+	interval, openedAt aligned.Int64
 }
 
 // Interval returns the least time between two openings.

@@ -2,9 +2,9 @@ package request
 
 import (
 	"sync"
-	"sync/atomic"
 
 	"github.com/paxbench/paxbench/engine/api"
+	"go.uber.org/atomic"
 )
 
 // Call receives the outcome of a command, a query or a barrier for a caller that blocks.

@@ -11,14 +11,15 @@ import (
 	"io"
 	"log/slog"
 	"path/filepath"
-	"sync/atomic"
 
 	"github.com/paxbench/paxbench/engine/internal/flow"
 	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/internal/fileutil"
 	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // Kept is the number of snapshots kept on disk per group. The older ones are fallbacks in case the newest is
@@ -105,12 +106,12 @@ type Host interface {
 
 // Keeper manages the snapshots of one group. Its methods are safe for concurrent use unless documented otherwise.
 type Keeper struct {
-	Count struct{ Written, Installed, Sent, Dropped atomic.Uint64 } // Dropped counts chunks; the others count snapshots
+	Count struct{ Written, Installed, Sent, Dropped aligned.Uint64 } // Dropped counts chunks; the others count snapshots
 
-	Progress atomic.Uint64 // bytes of state written to snapshots, and bytes read from the files that Latest opens
+	Progress aligned.Uint64 // bytes of state written to snapshots, and bytes read from the files that Latest opens
 
 	// Incoming holds the bytes received and the size of the snapshot that is arriving. Both are 0 if there is none.
-	Incoming struct{ Have, Total atomic.Uint64 }
+	Incoming struct{ Have, Total aligned.Uint64 }
 
 	c       Config
 	host    Host
@@ -121,19 +122,19 @@ type Keeper struct {
 	needs   needs
 	stretch stretch
 	limit   logLimit
-	reserve atomic.Int64 // see SetReserve
-	store   *store       // nil unless the state machine stores its own state
+	reserve aligned.Int64 // see SetReserve
+	store   *store        // nil unless the state machine stores its own state
 
-	busy       chan struct{} // holds a token while a snapshot is being written or restored
-	newest     atomic.Uint64 // slot of the newest snapshot on the disk
-	sole       atomic.Uint64 // slot of the last snapshot whose fallbacks were removed
-	size       atomic.Int64  // size of the last snapshot written or restored
-	sizedAt    atomic.Int64  // about the size of the state in that snapshot
-	damaged    atomic.Uint64 // slot of the newest damaged snapshot that is not yet being replaced, or 0
-	unreadable atomic.Uint64 // the highest slot that could not be read from the log, or 0
+	busy       chan struct{}  // holds a token while a snapshot is being written or restored
+	newest     aligned.Uint64 // slot of the newest snapshot on the disk
+	sole       aligned.Uint64 // slot of the last snapshot whose fallbacks were removed
+	size       aligned.Int64  // size of the last snapshot written or restored
+	sizedAt    aligned.Int64  // about the size of the state in that snapshot
+	damaged    aligned.Uint64 // slot of the newest damaged snapshot that is not yet being replaced, or 0
+	unreadable aligned.Uint64 // the highest slot that could not be read from the log, or 0
 
-	versionRose atomic.Uint64 // see VersionRose; 0 if it has not risen in this run
-	versionFrom atomic.Uint64 // see VersionFrom; 0 if the whole log has one version
+	versionRose aligned.Uint64 // see VersionRose; 0 if it has not risen in this run
+	versionFrom aligned.Uint64 // see VersionFrom; 0 if the whole log has one version
 
 	failed atomic.Bool            // the last snapshot failed and has not been retried
 	fault  atomic.Pointer[string] // error text of the last snapshot, or nil if it succeeded

@@ -1,15 +1,14 @@
 package snapshotter
 
 import (
-	"sync/atomic"
-
 	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/fileutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // logLimit caps the log that is retained, and the log between two snapshots or commits. It is 0 while the disk has room.
-type logLimit struct{ atomic.Int64 }
+type logLimit struct{ aligned.Int64 }
 
 func (l *logLimit) cap(bytes int64) int64 {
 	if limit := l.Load(); limit != 0 {

@@ -3,13 +3,14 @@ package snapshotter
 import (
 	"errors"
 	"fmt"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/snapshot"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/plant"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // store is the Keeper's state for a state machine that stores its own state. The log is then trimmed behind the store's
@@ -26,14 +27,14 @@ type store struct {
 
 	expedited atomic.Bool // see ExpediteCommit
 
-	dueAt   atomic.Int64  // when a commit must begin or be confirmed, or 0 if all applied slots are durable
-	durable atomic.Uint64 // slot of the last durable commit
-	trimmed atomic.Uint64 // the log holds the slots after this one
+	dueAt   aligned.Int64  // when a commit must begin or be confirmed, or 0 if all applied slots are durable
+	durable aligned.Uint64 // slot of the last durable commit
+	trimmed aligned.Uint64 // the log holds the slots after this one
 
-	files   atomic.Bool  // there may be snapshot files
-	readers atomic.Int32 // calls to Latest in progress
-	usedAt  atomic.Int64 // when a snapshot file was last written, opened or sent
-	retryAt atomic.Int64 // no snapshot is written for a peer before this time
+	files   atomic.Bool   // there may be snapshot files
+	readers atomic.Int32  // calls to Latest in progress
+	usedAt  aligned.Int64 // when a snapshot file was last written, opened or sent
+	retryAt aligned.Int64 // no snapshot is written for a peer before this time
 
 	stream    atomic.Pointer[Stream] // see Offer
 	streaming atomic.Pointer[Stream] // the Stream that is being written, or nil

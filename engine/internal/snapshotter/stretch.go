@@ -1,8 +1,7 @@
 package snapshotter
 
 import (
-	"sync/atomic"
-
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -19,10 +18,10 @@ const (
 
 // stretch tracks how much longer than Config.EveryMax an interval could be, or how much more log a store retains.
 type stretch struct {
-	state   atomic.Int64 // uncompressed size of the last snapshot, which its cost follows
-	now     atomic.Int64
-	peak    atomic.Int64 // the highest value of now
-	updated mark         // where now was computed; owned by the applier
+	state   aligned.Int64 // uncompressed size of the last snapshot, which its cost follows
+	now     aligned.Int64
+	peak    aligned.Int64 // the highest value of now
+	updated mark          // where now was computed; owned by the applier
 }
 
 // stretchAfter updates the stretch after the applied slot s, once for every Config.Every bytes of log.

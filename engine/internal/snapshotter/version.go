@@ -2,8 +2,8 @@ package snapshotter
 
 import (
 	"errors"
-	"sync/atomic"
 
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -25,7 +25,7 @@ func (k *Keeper) VersionFrom(s wire.Slot) { k.versionFrom.Store(uint64(s)) }
 
 // SupplyFrom makes an empty peer get a snapshot of slot s or a later one, which must be applied, instead of the log.
 func (k *Keeper) SupplyFrom(s wire.Slot) {
-	raise := func(slot *atomic.Uint64) { // if the applier stores a slot meanwhile, that one is no earlier
+	raise := func(slot *aligned.Uint64) { // if the applier stores a slot meanwhile, that one is no earlier
 		old := slot.Load()
 		slot.CompareAndSwap(old, max(old, uint64(s)))
 	}

@@ -1,8 +1,7 @@
 package upkeep
 
 import (
-	"sync/atomic"
-
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/budget"
 )
 
@@ -23,7 +22,7 @@ type StoreMemory struct {
 	Limit  int64 // bytes for all stores together, inside and outside Go's heap
 	Stores int   // the number of stores that share them
 
-	Used atomic.Int64 // the bytes in use, which the stores keep current
+	Used aligned.Int64 // the bytes in use, which the stores keep current
 }
 
 // StoreBytes is the memory that an open store needs even if it is idle. The stores keep to their Limit only if these

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -24,6 +23,7 @@ import (
 	"github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // pairOnFiles returns a pair whose store has a real directory, and a count of the reads of its value files.

@@ -12,7 +12,6 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -23,9 +22,11 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 func storeOn(fsys vfs.FS) engine.DiskStateMachine { return oneOfMany(&database{fs: fsys}) }
@@ -338,7 +339,7 @@ func interrupt(t *testing.T, stride int64) {
 			mem := vfs.NewStrictMem()
 			tree{"kv.db": old}.write(mem, "store")
 			must(0, errors.Join(syncDir(mem, "store/kv.db"), syncDir(mem, "store"), syncDir(mem, "")))
-			var writes atomic.Int64
+			var writes aligned.Int64
 			confirmed, mayBeEmpty := wire.Slot(1), false
 			err := live(storeOn(errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op, _ string) error {
 				switch {
@@ -429,7 +430,7 @@ func TestDeletedAtAnyPoint(t *testing.T) {
 
 func deleteAt(t *testing.T, stride int64) {
 	for at, struck := int64(1), true; struck; at += stride {
-		var left atomic.Int64
+		var left aligned.Int64
 		var db *database
 		var disk engine.DiskStateMachine
 		disk, db = openInMemory(t, func(op errorfs.Op, _ string) error {

@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/record"
@@ -22,6 +21,7 @@ import (
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/fileutil"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // osFS is the real file system. Its files are private, and belong to the owner of their directory.

@@ -5,11 +5,11 @@ import (
 	"io/fs"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/paxbench/paxbench/internal/machine"
+	"go.uber.org/atomic"
 )
 
 // heldTables keeps an instance's tables open from their creation on. Pebble opens a table only when it reads it, which

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble"
@@ -18,7 +17,9 @@ import (
 	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/paxbench/paxbench/engine/kv/internal/tables"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/fileutil"
+	"go.uber.org/atomic"
 )
 
 func options(f *files, readOnly bool) *pebble.Options {
@@ -79,7 +80,7 @@ type instance struct {
 }
 
 // fraction is an atomic number from 0 to 1.
-type fraction struct{ bits atomic.Uint64 }
+type fraction struct{ bits aligned.Uint64 }
 
 func (f *fraction) set(x float64) { f.bits.Store(math.Float64bits(x)) }
 func (f *fraction) get() float64  { return math.Float64frombits(f.bits.Load()) }

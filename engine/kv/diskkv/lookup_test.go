@@ -2,13 +2,14 @@ package diskkv
 
 import (
 	"fmt"
-	"sync/atomic"
 	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/vfs/errorfs"
 
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/aligned"
+	"go.uber.org/atomic"
 )
 
 // New keys must not read the blocks of the last level. A read that fails must not make a key absent, and no iterator may
@@ -16,7 +17,7 @@ import (
 func TestNewKeysReadNoBlocks(t *testing.T) {
 	t.Parallel()
 	const keys = 2000
-	var reads atomic.Int64
+	var reads aligned.Int64
 	var broken atomic.Bool
 	disk, db := openInMemory(t, func(op errorfs.Op, _ string) error {
 		if op != errorfs.OpFileReadAt {

@@ -2,13 +2,13 @@ package diskkv
 
 import (
 	"sync"
-	"sync/atomic"
 
 	"github.com/cockroachdb/pebble"
 	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/kv/internal/tables"
+	"github.com/paxbench/paxbench/internal/aligned"
 )
 
 // memory divides a budget among the stores that share it. Each store costs upkeep.StoreBytes. Of the rest,
@@ -26,9 +26,9 @@ type memory struct {
 	tables  *pebble.TableCache
 	writers chan struct{} // has an element for each table or value file that is being written
 
-	tableBytes int64        // the size of the largest tables
-	openTables int64        // the size of the table cache, without storeOpenTables
-	cached     atomic.Int64 // what budget.Used includes for both caches
+	tableBytes int64         // the size of the largest tables
+	openTables int64         // the size of the table cache, without storeOpenTables
+	cached     aligned.Int64 // what budget.Used includes for both caches
 }
 
 const (

@@ -3,8 +3,9 @@ package diskkv
 import (
 	"runtime"
 	"sync"
-	"sync/atomic"
 	"testing"
+
+	"go.uber.org/atomic"
 )
 
 // TestTableWriterYields checks that writing a table lets other goroutines run on a node that has no idle CPU.

@@ -6,15 +6,16 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // benchCluster returns two clients of three nodes, which use TCP and sync their logs.
@@ -36,7 +37,7 @@ func benchClusterOf(b *testing.B, machine func(wire.GroupID) engine.StateMachine
 	return writer, watcher
 }
 
-var written atomic.Int64
+var written aligned.Int64
 
 // rate calls write from many goroutines for half a second, each time with a new number. It returns the calls per second.
 func rate(callers int, write func(n int)) float64 {
@@ -95,7 +96,7 @@ func BenchmarkWatch(b *testing.B) {
 	c, w := benchCluster(b)
 	var running sync.WaitGroup
 	b.Cleanup(running.Wait)
-	var seen atomic.Int64
+	var seen aligned.Int64
 	follow(b.Context(), &running, w, "k", func(Entry) { seen.Add(1) })
 	var rates, lags []float64
 	for first := written.Load(); b.Loop(); {

@@ -3,11 +3,11 @@ package kvclient
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // group is the access to one of the logs that the keys are sharded over.

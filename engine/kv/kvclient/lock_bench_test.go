@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -18,7 +18,7 @@ import (
 // countingNode counts how often waiters are woken, or poll.
 type countingNode struct {
 	localNode
-	waits *atomic.Int64
+	waits *aligned.Int64
 }
 
 func (n countingNode) pick(context.Context) (node, error) {
@@ -65,7 +65,7 @@ func benchNode(b *testing.B, rtt time.Duration, leader bool) *engine.Node {
 }
 
 func benchHandOver(b *testing.B, node *engine.Node, rtt, ttl time.Duration, contenders int) {
-	var commands, waits atomic.Int64
+	var commands, waits aligned.Int64
 	c := withHook(Local(node), func(ctx context.Context, g group, cmd []byte) ([]byte, error) {
 		commands.Add(1)
 		return g.do(ctx, cmd)

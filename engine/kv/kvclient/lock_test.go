@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 )
 
@@ -80,7 +80,7 @@ func withHook(c *Client, hook func(context.Context, group, []byte) ([]byte, erro
 func TestLockQueue(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, cluster *testcluster.Cluster[*engine.Node]) {
 		const ttl, waiters, quitter, killed = time.Minute, 12, 3, 6
-		var commands atomic.Int64
+		var commands aligned.Int64
 		ctx, c := t.Context(), withHook(Local(cluster.Nodes[2]), func(ctx context.Context, g group, cmd []byte) ([]byte, error) {
 			commands.Add(1)
 			return g.do(ctx, cmd)
@@ -215,7 +215,7 @@ func distant(t *testing.T, cluster *testcluster.Cluster[*engine.Node]) *engine.N
 func TestLockCost(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, cluster *testcluster.Cluster[*engine.Node]) {
 		const waiters = 20
-		var commands atomic.Int64
+		var commands aligned.Int64
 		c := withHook(Local(distant(t, cluster)), func(ctx context.Context, g group, cmd []byte) ([]byte, error) {
 			commands.Add(1)
 			return g.do(ctx, cmd)
@@ -247,7 +247,7 @@ func TestLockUnderOverload(t *testing.T) {
 		c := Local(distant(t, cluster))
 		for _, ttl := range []time.Duration{entryTTLMax, time.Hour} {
 			var all sync.WaitGroup
-			var served atomic.Int64
+			var served aligned.Int64
 			for i := range 300 {
 				ctx, cancel := context.WithCancel(t.Context())
 				time.AfterFunc(time.Second, cancel)
@@ -310,7 +310,7 @@ func TestLockAdmitsClientsWithoutQueue(t *testing.T) {
 		var all sync.WaitGroup
 		defer all.Wait()
 		defer cancel()
-		var grants atomic.Int64
+		var grants aligned.Int64
 		for range 5 {
 			all.Go(func() {
 				for l, err := c.Lock(ctx, "l", entryTTLMax); err == nil; l, err = c.Lock(ctx, "l", entryTTLMax) {

@@ -2,10 +2,10 @@ package kvclient
 
 import (
 	"context"
-	"sync/atomic"
 	"unsafe"
 
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/internal/hidden"
 )
@@ -25,7 +25,7 @@ const (
 // watchMemory is one watch's charge. It is safe for concurrent use.
 type watchMemory struct {
 	pages budget.Pages // nil if the watch is not charged
-	held  atomic.Int64
+	held  aligned.Int64
 }
 
 func (m *watchMemory) short() bool { return m.pages != nil && !m.pages.Spare() }

@@ -8,10 +8,10 @@ import (
 	"io/fs"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // Files holds the paths of the PEM files of a node or client: its certificate, its key and the authority's certificate.

@@ -5,10 +5,11 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"go.uber.org/atomic"
 )
 
 // A connection must stay open while the other side's certificate is valid, and end when it expires or a callback revokes it.

@@ -5,13 +5,13 @@ import (
 	"io"
 	"log/slog"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // A state machine without a hash shows its divergence only in its results. A backup must not copy such a replica, and must

@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -21,9 +20,11 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // RequestTimeout is how long a request waits for the cluster's answer, unless large writes are in progress.
@@ -81,7 +82,7 @@ type Handler struct {
 	reading    *semaphore.Weighted // see readReplica
 	readingMax int64
 
-	writing atomic.Int64 // bytes of the writes that wait for the cluster
+	writing aligned.Int64 // bytes of the writes that wait for the cluster
 	metrics
 
 	watches    atomic.Int32

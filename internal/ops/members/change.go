@@ -7,14 +7,15 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/units"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // A groupsChange applies one membership change to one group or to all, because each group has its own membership. It is
@@ -27,11 +28,11 @@ type groupsChange struct {
 	groups  int // the number of groups to change; 0 until it is known
 	begun   time.Time
 
-	done     atomic.Int64 // the number of groups that have the change
-	reported atomic.Int64 // the number of the last progress report
-	changed  atomic.Bool  // the change was completed in at least one group while this command ran
-	unsure   atomic.Bool  // the change failed in a group, but may happen there anyway
-	earlier  atomic.Bool  // a group may have received the change from an earlier command
+	done     aligned.Int64 // the number of groups that have the change
+	reported aligned.Int64 // the number of the last progress report
+	changed  atomic.Bool   // the change was completed in at least one group while this command ran
+	unsure   atomic.Bool   // the change failed in a group, but may happen there anyway
+	earlier  atomic.Bool   // a group may have received the change from an earlier command
 }
 
 const (

@@ -8,11 +8,11 @@ import (
 	"net/http"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/internal/budget"
 	"github.com/paxbench/paxbench/internal/machine"
+	"go.uber.org/atomic"
 )
 
 // This file runs the HTTP servers of a node. It keeps their connections from taking the file descriptors that

@@ -5,11 +5,11 @@ import (
 	"net"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/paxbench/paxbench/internal/test/testcluster"
+	"go.uber.org/atomic"
 )
 
 func start(t *testing.T, limits httpLimits, handler func()) (*HTTPServer, string) {

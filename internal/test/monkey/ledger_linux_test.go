@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // A ledger lists the acknowledged writes that the cluster must contain. Recovering as a new cluster may lose writes, so
@@ -49,7 +50,7 @@ func (s *site) newHistory(kept []write) {
 	s.ledger, s.mistakes, s.pending, s.damaged = &ledger{writes: slices.Clip(kept)}, nil, nil, false
 }
 
-var lastKey atomic.Uint64
+var lastKey aligned.Uint64
 
 // A session is a client of one group that records its writes in a ledger.
 type session struct {
@@ -161,7 +162,7 @@ func (s *site) visitAll(property int, when string, l *ledger, nodes []*node) {
 type writer struct {
 	session
 	addrs []string
-	acks  atomic.Uint64
+	acks  aligned.Uint64
 	err   atomic.Value // the text of the latest error
 	stop  func()
 }

@@ -5,15 +5,16 @@ import (
 	"os"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/kv"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // lockArgs returns a command that takes the lock "l", and writes its token to a file when it begins and ends to use it.
@@ -71,7 +72,7 @@ func TestMixedLockHoldersAtLength(t *testing.T) {
 	for id := range 3 {
 		s.newNode(id+1, "--start", "auto")
 	}
-	var served [2]atomic.Int64
+	var served [2]aligned.Int64
 	var done atomic.Bool
 	var workers sync.WaitGroup
 	stop := func() {

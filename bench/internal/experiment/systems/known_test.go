@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -21,7 +20,9 @@ import (
 	"github.com/paxbench/paxbench/bench/reason"
 	"github.com/paxbench/paxbench/bench/result"
 	"github.com/paxbench/paxbench/bench/system"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/test/testutil"
+	"go.uber.org/atomic"
 )
 
 // These tests measure a system whose behavior is known, through its adapter program, a generator process and real node
@@ -66,7 +67,7 @@ var state struct {
 	values   sync.Map
 	watching sync.Once
 	died     atomic.Pointer[time.Time] // nil while the leader is up
-	puts     atomic.Int64
+	puts     aligned.Int64
 }
 
 func (known) Info() system.Info {
@@ -117,7 +118,7 @@ func (known) Dial(_ context.Context, c system.Cluster, _ int) (system.Client, er
 
 type knownClient struct {
 	exclusive bool
-	inflight  atomic.Int64
+	inflight  aligned.Int64
 }
 
 func (c *knownClient) Put(_ context.Context, key string, value []byte) error {

@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -84,7 +84,7 @@ const readRate = 40 * rig.Mbit
 // replyingTransport counts replies to imaginary clients, because a Loopback has no client connections.
 type replyingTransport struct {
 	transport.Transport
-	replies *atomic.Uint64
+	replies *aligned.Uint64
 }
 
 func (r replyingTransport) Stats() transport.Stats {
@@ -181,7 +181,7 @@ func (s handoverScenario) start(t *testing.T, keep bool) *rig.Cluster {
 		c.Lease = s.Lease
 		c.KeepSlowLeader = keep
 		if slices.ContainsFunc(s.Faults, func(f handoverFault) bool { return f.Kind == "reads" }) {
-			c.Transport = replyingTransport{c.Transport, new(atomic.Uint64)}
+			c.Transport = replyingTransport{c.Transport, new(aligned.Uint64)}
 		}
 	})
 	s.SlowDisk = 0

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
@@ -120,7 +120,7 @@ func TestRetiredDataIsRefused(t *testing.T) {
 			t.Run(fmt.Sprint(form, version), rig.Virtual(func(t *testing.T) {
 				r := newRetiring(t, 1, false, 0, version, func(c *engine.Config) {
 					if form == "store" {
-						rig.OnDisk(new(atomic.Int64))(c)
+						rig.OnDisk(new(aligned.Int64))(c)
 					}
 					if c.StateMachineVersionMin > 0 { // any call panics
 						c.NewStateMachine = func(wire.GroupID) engine.StateMachine { return engine.Simple{} }

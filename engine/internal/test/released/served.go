@@ -12,12 +12,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 const (

@@ -7,21 +7,22 @@ import (
 	"io"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // counters is a cluster on the in-process transport whose state machine counts its commands.
 type counters struct {
 	*testcluster.Cluster[*engine.Node]
-	counts [4]atomic.Uint64 // by node
+	counts [4]aligned.Uint64 // by node
 }
 
 func newCounters(t *testing.T, configure func(*engine.Config)) *counters {
@@ -41,7 +42,7 @@ func newCounters(t *testing.T, configure func(*engine.Config)) *counters {
 	return c
 }
 
-type counter struct{ n *atomic.Uint64 }
+type counter struct{ n *aligned.Uint64 }
 
 func (c counter) Apply(_ wire.Slot, b wire.Batch, out *engine.Replies) {
 	for range b.Commands() {
@@ -86,7 +87,7 @@ func testDoAndReadOnEveryNode(t *testing.T) {
 		all     sync.WaitGroup
 		stop    atomic.Bool
 		results sync.Map
-		done    atomic.Uint64
+		done    aligned.Uint64
 	)
 	for i := range wire.NodeID(9) {
 		writer, at := c.Nodes[i%3+1].Group(1), i/3+1

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -18,6 +17,7 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -102,7 +102,7 @@ func testExactlyOnceAcrossLeaders(t *testing.T, store func(*engine.Config)) {
 		defer mu.Unlock()
 		return c.Leader().Group(1)
 	}
-	var next, answered atomic.Int64
+	var next, answered aligned.Int64
 	var wg sync.WaitGroup
 	for range pipeline {
 		wg.Go(func() {
@@ -226,7 +226,7 @@ func testBusy(t *testing.T) {
 		g = c.Nodes[1].Group(1)
 		return rig.Stages(g).Loop.Leader() == 1
 	})
-	var taken, ok, busy atomic.Int64
+	var taken, ok, busy aligned.Int64
 	big := strings.Repeat("b", 2<<10)
 	for busy.Load() == 0 {
 		taken.Add(1)

@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,8 +15,10 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // linkCluster starts three nodes with the default timeouts and a state of the given size, and returns the leader too.
@@ -44,7 +45,7 @@ func linkCluster(t *testing.T, link transport.Fault, stateBytes int, config func
 
 // writers write values in a closed loop until stop is called.
 type writers struct {
-	bytes atomic.Int64
+	bytes aligned.Int64
 	stop  func()
 }
 

@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,8 +14,10 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // These tests count round trips and bytes in virtual time. A call that waits for the round trip of another, or a block
@@ -79,7 +80,7 @@ func TestLateCallsDoNotWait(t *testing.T) {
 			{"Read on the leader", leader.Read, 1}, {"Read on a follower", follower.Read, 2},
 		} {
 			const calls = 200
-			var slowest atomic.Int64
+			var slowest aligned.Int64
 			fake.InParallel(calls, func(i int) {
 				time.Sleep(time.Duration(i) * 3 * time.Millisecond)
 				began := time.Now()

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -39,11 +39,11 @@ type DiskTally struct {
 	*fake.Tally
 	Fs       vfs.FS
 	Path     string
-	executed *atomic.Int64
+	executed *aligned.Int64
 }
 
 func NewDiskTally(g wire.GroupID) engine.DiskStateMachine {
-	return &DiskTally{Tally: fake.NewTally(g).(*fake.Tally), Fs: vfs.OS(), executed: new(atomic.Int64)}
+	return &DiskTally{Tally: fake.NewTally(g).(*fake.Tally), Fs: vfs.OS(), executed: new(aligned.Int64)}
 }
 
 func (m *DiskTally) Open(dir string) (string, error) {
@@ -78,7 +78,7 @@ func (m *DiskTally) Commit(mark string) (string, error) {
 func (m *DiskTally) Close() error { return nil }
 
 // OnDisk makes a node keep its tally on the file system of its log, and count its commands in executed.
-func OnDisk(executed *atomic.Int64) func(*engine.Config) {
+func OnDisk(executed *aligned.Int64) func(*engine.Config) {
 	return func(c *engine.Config) {
 		inMemory := c.NewStateMachine
 		c.NewStateMachine = func(g wire.GroupID) engine.StateMachine {
@@ -90,7 +90,7 @@ func OnDisk(executed *atomic.Int64) func(*engine.Config) {
 // ForBothStores runs a test with a state in memory and with one on disk.
 func ForBothStores(t *testing.T, test func(t *testing.T, store func(*engine.Config))) {
 	t.Run("memory", func(t *testing.T) { test(t, func(*engine.Config) {}) })
-	t.Run("disk", func(t *testing.T) { test(t, OnDisk(new(atomic.Int64))) })
+	t.Run("disk", func(t *testing.T) { test(t, OnDisk(new(aligned.Int64))) })
 }
 
 // WithBothStores is like forBothStores, in virtual time.
@@ -116,14 +116,14 @@ func SmallSnapshots(c *engine.Config) {
 // SlowDisk is a disk whose syncs take virtual time: a millisecond for Datasync, and extra nanoseconds for every sync.
 type SlowDisk struct {
 	vfs.FS
-	Extra *atomic.Int64
+	Extra *aligned.Int64
 }
 
-func NewSlowDisk() SlowDisk { return SlowDisk{vfs.NewMem(), new(atomic.Int64)} }
+func NewSlowDisk() SlowDisk { return SlowDisk{vfs.NewMem(), new(aligned.Int64)} }
 
 type slowFile struct {
 	vfs.File
-	extra *atomic.Int64
+	extra *aligned.Int64
 }
 
 func (d SlowDisk) SyncDir(name string) error {

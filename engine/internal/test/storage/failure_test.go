@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -18,9 +17,11 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // TestFsyncFailurePoisonsTheNode makes one fsync fail and later ones succeed. The node must stop permanently at the
@@ -253,7 +254,7 @@ func TestFullDisk(t *testing.T) {
 func TestFullDiskStopsACommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := vfs.NewMem()
-		c := rig.NewCluster(t, 1, false, func(c *engine.Config) { rig.OnDisk(new(atomic.Int64))(c); c.FS = disk })
+		c := rig.NewCluster(t, 1, false, func(c *engine.Config) { rig.OnDisk(new(aligned.Int64))(c); c.FS = disk })
 		c.Propose("a")
 		disk.SetHook(func(op vfs.Op) error {
 			if op.Kind == "writev" && strings.Contains(op.Name, "tally") {
@@ -281,7 +282,7 @@ func TestFullDiskStopsACommit(t *testing.T) {
 // succeed, although a store's commit then takes several syncs (docs/reference/faults.md F10).
 func TestAllDisksSlow(t *testing.T) {
 	rig.WithBothStores(t, func(t *testing.T, store func(*engine.Config)) {
-		var delay atomic.Int64
+		var delay aligned.Int64
 		c := rig.NewCluster(t, 3, false, func(c *engine.Config) {
 			store(c)
 			c.FS, c.Tick, c.ElectionTicks = rig.SlowDisk{FS: vfs.NewMem(), Extra: &delay}, 0, 0

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,8 +17,10 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // A restart must not forget the log before the snapshot. A peer that lags by a few slots would need the whole state, and a
@@ -89,7 +90,7 @@ func TestRestartsDoNotGrowTheLog(t *testing.T) {
 // A store must commit by itself after a while, and at Close. Otherwise a restart repeats thousands of commands.
 func TestStoreCommitsWhenIdleAndAtClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var executed atomic.Int64
+		var executed aligned.Int64
 		c := rig.NewCluster(t, 1, false, rig.OnDisk(&executed))
 		c.Propose("idle")
 		time.Sleep(11 * time.Second)
@@ -108,7 +109,7 @@ func TestStoreCommitsWhenIdleAndAtClose(t *testing.T) {
 // After a barrier, a reader outside the store's open transaction must see every acknowledged command.
 func TestBarrierCommitsTheStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := rig.NewCluster(t, 3, false, rig.OnDisk(new(atomic.Int64)))
+		c := rig.NewCluster(t, 3, false, rig.OnDisk(new(aligned.Int64)))
 		leader, follower := c.Leader().Group(1), c.Followers(c.Leader())[0].Group(1)
 		for i, x := range []struct {
 			g       *engine.Group
@@ -189,7 +190,7 @@ func TestBarrierFailsWithoutACommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var full atomic.Bool
 		c := rig.NewCluster(t, 1, false, func(c *engine.Config) {
-			rig.OnDisk(new(atomic.Int64))(c)
+			rig.OnDisk(new(aligned.Int64))(c)
 			c.SnapshotFS = brittle{snapshot.OS(), &full, new(atomic.Int32)}
 			if err := os.MkdirAll(rig.Settings(c).SnapDir(), 0o700); err != nil {
 				t.Fatal(err)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"os"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/offline"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/internal/test/testutil"
@@ -37,7 +37,7 @@ func waitConfirmed(c *rig.Cluster) {
 func TestRestoreOnEveryNode(t *testing.T) {
 	testutil.Slow(t)
 	for name, config := range map[string]func(*engine.Config){
-		"disk":      rig.OnDisk(new(atomic.Int64)),
+		"disk":      rig.OnDisk(new(aligned.Int64)),
 		"groups":    func(c *engine.Config) { c.Groups, c.GroupsFixed = 3, true },
 		"basic":     func(c *engine.Config) { c.Mode = paxos.ModeBasic },
 		"fast":      func(c *engine.Config) { c.Mode = paxos.ModeFast },

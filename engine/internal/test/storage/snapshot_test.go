@@ -12,7 +12,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -23,9 +22,11 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
+	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // TestSnapshotsBoundTheLog checks that snapshots keep disk and memory use within the configured limits, and that a
@@ -186,7 +187,7 @@ func testSnapshotOverBadNetwork(t *testing.T, store func(*engine.Config)) {
 	}
 	c.Fill(leader, 2)
 	c.Trimmed(at)
-	var chunks atomic.Int64
+	var chunks aligned.Int64
 	c.Net.Filter(func(from, to wire.NodeID, f *wire.Buffer) bool {
 		h, err := wire.ParseHeader(f.Bytes())
 		if err != nil || h.Kind != wire.KindSnapChunk {

@@ -3,9 +3,10 @@ package tables
 import (
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
+	"github.com/paxbench/paxbench/internal/aligned"
+	"go.uber.org/atomic"
 )
 
 // DefaultMemory is shared by the stores of a process that were given no budget.
@@ -17,8 +18,8 @@ var DefaultMemory = &upkeep.StoreMemory{Limit: 256 << 20}
 type Buffers struct {
 	Limit int64
 
-	Stores  atomic.Int64 // how many share Limit
-	Used    atomic.Int64
+	Stores  aligned.Int64 // how many share Limit
+	Used    aligned.Int64
 	Flushes atomic.Int32 // buffers that are being written
 
 	mu      sync.Mutex
