@@ -33,8 +33,8 @@ const (
 // an in-memory file system.
 const DefaultDataDir = runner.DefaultDataDir
 
-// GeneratorsMax is the maximum value of Config.Generators.
-const GeneratorsMax = 64
+// generatorsMax is the maximum value of Config.Generators.
+const generatorsMax = 64
 
 // Own is the name of this project's engine in Config.System.
 const Own = "paxbench"
@@ -156,7 +156,7 @@ func DefaultConfig() Config {
 		Cluster: Process, Nodes: 3, Fill: FillAuto, Engine: nodeconfig.DefaultSettings(), DataDir: DefaultDataDir,
 		Load: load.Config{
 			Clients: 4, Inflight: 1024, Duration: 15 * time.Second, Warmup: 3 * time.Second, Keys: 100_000,
-			HistoryKeys: HistoryKeysDefault,
+			HistoryKeys: historyKeysDefault,
 			Values:      load.Values{Sizes: load.FixedSize(16), Ratio: 1},
 		},
 	}
@@ -294,8 +294,8 @@ var Fills = []string{FillAuto, FillAlways, FillNever}
 // FillBytesMax is the largest total size of keys and values that FillAuto writes. Every node holds them in memory.
 const FillBytesMax = own.FillBytesMax
 
-// HistoryKeysDefault is how many keys are recorded in full by default.
-const HistoryKeysDefault = 256
+// historyKeysDefault is how many keys are recorded in full by default.
+const historyKeysDefault = 256
 
 // Profiles returns the names of the files that a run writes into ProfileDir, if that is set.
 func (c *Config) Profiles() (files []string) {

@@ -110,7 +110,7 @@ func (c *Config) Settings() setting.Table {
 			Usage: "seed for keys, values, arrival times and the choice of fault targets; 0 for a random seed, which " +
 				"is reported. Timing still differs between runs"},
 		{Name: "generators", Value: &c.Generators, Default: 1, Record: "generators",
-			Range:      setting.Between(1, GeneratorsMax, "1 generates the load in this process"),
+			Range:      setting.Between(1, generatorsMax, "1 generates the load in this process"),
 			NoLockstep: true, NoSlices: true,
 			Usage: "number of load generator processes; they split the clients, and their measurements are merged " +
 				"without loss"},

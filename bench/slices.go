@@ -95,11 +95,11 @@ func (b *Testbed) SetValueSizes(sizes load.Sizes) { b.sizes = &sizes }
 
 // Slice runs one slice of load. The first call opens the sessions.
 func (b *Testbed) Slice(ctx context.Context) (Slice, error) {
-	return b.SliceOf(ctx, b.config.Load.Inflight, b.config.Load.Duration)
+	return b.sliceOf(ctx, b.config.Load.Inflight, b.config.Load.Duration)
 }
 
-// SliceOf is like Slice with another length and another number of operations in flight per client.
-func (b *Testbed) SliceOf(ctx context.Context, inflight int, length time.Duration) (Slice, error) {
+// sliceOf is like Slice with another length and another number of operations in flight per client.
+func (b *Testbed) sliceOf(ctx context.Context, inflight int, length time.Duration) (Slice, error) {
 	l := b.config.Load
 	l.Inflight, l.Duration, l.Values.Sizes = inflight, length, *b.sizes
 	run, err := b.session.AssessedSlice(ctx, l, load.Limits{Samples: SliceSamplesMin})

@@ -128,7 +128,7 @@ func TestSlicesFromGenerators(t *testing.T) {
 	defer b.Close(nil, nil)
 	var ops uint64
 	for _, inflight := range []int{1, 8} {
-		s, err := b.SliceOf(t.Context(), inflight, 100*time.Millisecond)
+		s, err := b.sliceOf(t.Context(), inflight, 100*time.Millisecond)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -34,8 +34,8 @@ func (c *Config) Validate() error {
 	bad(c.CPULimit != 0 && c.Cluster == InProc,
 		"--cpu-limit with --cluster inproc: the nodes share this process with the load; use --cluster process")
 	bad(c.Load.Duration <= 0 && c.Load.Ops == 0, "--duration %s: give how long to measure, or --ops", c.Load.Duration)
-	bad(c.Generators < 0 || c.Generators > GeneratorsMax || c.Generators > max(c.Load.Clients, 1),
-		"--generators %d: there can be 1 to %d, and no more than --clients", c.Generators, GeneratorsMax)
+	bad(c.Generators < 0 || c.Generators > generatorsMax || c.Generators > max(c.Load.Clients, 1),
+		"--generators %d: there can be 1 to %d, and no more than --clients", c.Generators, generatorsMax)
 	bad(c.Generators > 1 && c.Load.Settle > 0,
 		"--settle: several generators cannot see each other's rate; use a longer --warmup")
 	bad(c.Fill != "" && !slices.Contains(Fills, c.Fill), "--fill %s: want one of %s", c.Fill, strings.Join(Fills, ", "))

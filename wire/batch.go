@@ -40,8 +40,8 @@ type Batch struct {
 // TagSize is the size in bytes of the tag that follows the blocks of a tagged batch.
 const TagSize = 8
 
-// TagNodeShift is the bit position of the proposer's number within a tag. The lower bits hold a counter.
-const TagNodeShift = 56
+// tagNodeShift is the bit position of the proposer's number within a tag. The lower bits hold a counter.
+const tagNodeShift = 56
 
 // TagBatch adds a non-zero tag to the batch of blocks in the unsealed Accept frame f. In modes where any node may
 // propose, two nodes can propose identical bytes for the same slot on behalf of different clients. The tag lets each

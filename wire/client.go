@@ -359,7 +359,7 @@ type Control struct {
 }
 
 // AppendControl appends m to f as a frame for cluster c and group g, sent by node from (0 for a client). It panics if
-// m.Text exceeds the limit for its kind: HelloBytesMax, AdminBytesMax or ControlBytesMax.
+// m.Text exceeds the limit for its kind: helloBytesMax, AdminBytesMax or ControlBytesMax.
 func AppendControl(f *Buffer, c ClusterID, g GroupID, from NodeID, m *Control) {
 	start := f.Len()
 	p := f.Extend(HeaderSize + controlSize + len(m.Text))

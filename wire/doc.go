@@ -20,7 +20,7 @@
 //   - Decoders reject values that are never valid, such as slots beyond SlotMax, ballots without an owner and counts
 //     that exceed the data. Package engine/paxos does the checks that depend on the receiver's state, such as a ballot
 //     that jumps too far or does not belong to its sender, or a slot that is too far ahead.
-//   - A layout change requires a new Version, or a new RecordVersion if the frame can be stored in a log. A frame with
+//   - A layout change requires a new Version, or a new recordVersion if the frame can be stored in a log. A frame with
 //     a different version is rejected with an error that names both versions. Unknown kinds are rejected, never
 //     skipped. Golden files in testdata pin every byte of the layouts.
 //
@@ -30,7 +30,7 @@
 //	 | magic |v|k| n | cluster       | group | from  | length| CRC   | body ...
 //
 //	magic    u32  "PXB1"
-//	v        u8   RecordVersion in Accept, Learn and log records, or higher for some memberships; Version in all others
+//	v        u8   recordVersion in Accept, Learn and log records, or higher for some memberships; Version in all others
 //	k        u8   Kind
 //	n        u16  number of incarnations at the end of the body; 0 until some node has recovered lost votes
 //	cluster  u64  ClusterID

@@ -19,18 +19,18 @@ const Magic uint32 = 'P' | 'X'<<8 | 'B'<<16 | '1'<<24
 // with an error that names both versions.
 const Version = 2
 
-// RecordVersion is the version of frames that can be stored in a log (see Kind.IsRecord). Accept and Learn frames also
+// recordVersion is the version of frames that can be stored in a log (see Kind.IsRecord). Accept and Learn frames also
 // carry it on the network, because a node writes them to its log unchanged. It is separate from Version so that
 // changing the network protocol keeps logs readable by both older and newer builds. If you change a record's layout,
-// raise RecordVersion together with wal.Version and keep reading the old layout.
-const RecordVersion = 2
+// raise recordVersion together with wal.Version and keep reading the old layout.
+const recordVersion = 2
 
-// RecordVersionReplicas is the version of frames whose value is a configuration with read replicas. No other frame uses
+// recordVersionReplicas is the version of frames whose value is a configuration with read replicas. No other frame uses
 // it, so a cluster without read replicas can still be downgraded to a build that does not support them. Such a build
 // rejects these frames by their version, both on the network and in a log.
-const RecordVersionReplicas = 3
+const recordVersionReplicas = 3
 
-// RecordVersionUnused is like RecordVersionReplicas, for a configuration that lists unused IDs.
+// RecordVersionUnused is like recordVersionReplicas, for a configuration that lists unused IDs.
 const RecordVersionUnused = 4
 
 // HeaderSize is the size in bytes of a frame's header.
@@ -73,7 +73,7 @@ func ParseHeader(p []byte) (Header, error) {
 		return Header{}, ErrMagic
 	}
 	if v := Kind(p[5]).version(); p[4] != v &&
-		(p[4] < RecordVersionReplicas || p[4] > RecordVersionUnused || !Kind(p[5]).hasValue()) {
+		(p[4] < recordVersionReplicas || p[4] > RecordVersionUnused || !Kind(p[5]).hasValue()) {
 		return Header{}, fmt.Errorf("%w: got version %d, this build speaks %d", ErrVersion, p[4], v)
 	}
 	h := Header{
@@ -156,7 +156,7 @@ func valueVersion(frame []byte) byte {
 		case m[28]&unusedFlag != 0:
 			return RecordVersionUnused
 		case m[29] != 0:
-			return RecordVersionReplicas
+			return recordVersionReplicas
 		}
 	}
 	return Kind(frame[5]).version()

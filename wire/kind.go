@@ -149,7 +149,7 @@ var kinds = [kindRecEnd]kindInfo{
 	KindInviteCheck:    {"InviteCheck", MessageSize, MessageSize, false},
 	KindInviteCheckAck: {"InviteCheckAck", MessageSize, MessageSize, false},
 
-	KindHello:      {"Hello", controlSize, controlSize + HelloBytesMax, false},
+	KindHello:      {"Hello", controlSize, controlSize + helloBytesMax, false},
 	KindWelcome:    {"Welcome", controlSize, controlSize + ControlBytesMax, false},
 	KindPropose:    {"Propose", proposeSize + BlockHeaderSize, proposeSize + BlockHeaderSize + BlockBytesMax, false},
 	KindReply:      {"Reply", replySize, replySize + ResultsBytesMax, false},
@@ -158,7 +158,7 @@ var kinds = [kindRecEnd]kindInfo{
 	KindAdmin:      {"Admin", controlSize, controlSize + AdminBytesMax, false},
 	KindAdminReply: {"AdminReply", controlSize, controlSize + ControlBytesMax, false},
 	KindQueries:    {"Queries", queriesSize, queriesSize + BlockBytesMax, false},
-	KindAnswers:    {"Answers", answersSize, answersSize + AnswersBytesMax, false},
+	KindAnswers:    {"Answers", answersSize, answersSize + answersBytesMax, false},
 
 	KindRecPromise: {"RecPromise", MessageSize, MessageSize, true},
 	KindRecTrim:    {"RecTrim", MessageSize, MessageSize, false},
@@ -196,7 +196,7 @@ func (k Kind) hasValue() bool { return k == KindAccept || k == KindLearn || k ==
 func (k Kind) version() byte {
 	if !plant.Is(plant.RecordsOfWireVersion) && (k == KindAccept || k == KindLearn || k >= KindRecPromise) {
 		// includes record kinds that this build does not know
-		return RecordVersion
+		return recordVersion
 	}
 	return Version
 }

@@ -35,9 +35,9 @@ const (
 	// WindowMax is the maximum number of slots that a group can have in flight.
 	WindowMax = 1024
 
-	// AcceptedMax is the maximum number of slots that one Accepted message acknowledges. It exceeds WindowMax because
+	// acceptedMax is the maximum number of slots that one Accepted message acknowledges. It exceeds WindowMax because
 	// an acceptor may still be acknowledging one window while the next one arrives.
-	AcceptedMax = 2 * WindowMax
+	acceptedMax = 2 * WindowMax
 
 	// SlotsAheadMax limits how far beyond its chosen prefix an acceptor votes. It drops frames for later slots, so that
 	// a bogus slot number cannot make it allocate memory (docs/reference/faults.md F40).
@@ -52,20 +52,20 @@ const (
 	// unless a single vote is larger.
 	PromiseBytesMax = 1 << 20
 
-	// PromisePartsMax is the maximum number of parts in a promise.
-	PromisePartsMax = 1 << 12
+	// promisePartsMax is the maximum number of parts in a promise.
+	promisePartsMax = 1 << 12
 
 	// SnapChunkBytes is the size of the chunks in which a snapshot is sent.
 	SnapChunkBytes = 256 << 10
 
-	// SnapBytesMax is the maximum size of a snapshot file.
-	SnapBytesMax = 1 << 40
+	// snapBytesMax is the maximum size of a snapshot file.
+	snapBytesMax = 1 << 40
 
 	// LeaseSpanMax is the maximum duration of a lease, in nanoseconds (about 73 minutes).
 	LeaseSpanMax = 1 << 42
 
-	// StampMax is the maximum timestamp, in nanoseconds. Adding a lease duration to it cannot overflow.
-	StampMax = 1 << 62
+	// stampMax is the maximum timestamp, in nanoseconds. Adding a lease duration to it cannot overflow.
+	stampMax = 1 << 62
 
 	// NodesMax is the maximum number of nodes in a cluster. Sets of nodes are stored as 64-bit masks.
 	NodesMax = 64
@@ -91,15 +91,15 @@ const (
 	// AnswersBytes is the target size of an Answers frame. A node stops adding answers once the frame reaches it.
 	AnswersBytes = 256 << 10
 
-	// AnswersBytesMax is the maximum total size of the answers in one frame.
-	AnswersBytesMax = AnswersBytes + QueryBytesMax + 8
+	// answersBytesMax is the maximum total size of the answers in one frame.
+	answersBytesMax = AnswersBytes + QueryBytesMax + 8
 
 	// ResultsBytesMax is the maximum total size of the results in one reply.
 	ResultsBytesMax = FrameMax - ReplySize
 
-	// HelloBytesMax is the maximum size of the text in Hello, the only frame that a node accepts from an unknown
+	// helloBytesMax is the maximum size of the text in Hello, the only frame that a node accepts from an unknown
 	// client.
-	HelloBytesMax = 1 << 10
+	helloBytesMax = 1 << 10
 
 	// AdminBytesMax is the maximum length of the name of an administrative operation.
 	AdminBytesMax = 4 << 10

@@ -21,7 +21,7 @@ type Member struct {
 //	| slot | from | base | last | members | read replicas | per node: ID u32 | length u8 | address
 //
 // Builds without read replica support read bytes 28 and 29 as one number, which exceeds NodesMax if there are any read
-// replicas. They therefore reject such a configuration instead of miscounting votes. See RecordVersionReplicas.
+// replicas. They therefore reject such a configuration instead of miscounting votes. See recordVersionReplicas.
 //
 // If Unused is not empty, byte 28 has its top bit set, which older builds reject too, and the nodes are followed by:
 //

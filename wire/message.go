@@ -238,24 +238,24 @@ func (m *Message) check() error {
 	case KindPrepare, KindAccept, KindLearn:
 		ok = m.Ballot != 0 && m.Slot != 0 && m.Scope <= m.scopeMax()
 	case KindPromise:
-		ok = m.Ballot != 0 && m.Slot != 0 && m.Part < m.Parts && m.Parts <= PromisePartsMax
+		ok = m.Ballot != 0 && m.Slot != 0 && m.Part < m.Parts && m.Parts <= promisePartsMax
 	case KindHealRequest:
 		ok = m.Ballot == 0 && m.Slot != 0
 	case KindHealReply:
-		ok = m.Slot != 0 && m.Part < m.Parts && m.Parts <= PromisePartsMax
+		ok = m.Slot != 0 && m.Part < m.Parts && m.Parts <= promisePartsMax
 	case KindReject:
 		ok = m.Ballot != 0 && m.Promised != 0
 	case KindAccepted, KindChosen:
-		ok = m.Ballot != 0 && m.Slot != 0 && m.Count != 0 && m.Count <= AcceptedMax && m.Slot+Slot(m.Count-1) <= SlotMax
+		ok = m.Ballot != 0 && m.Slot != 0 && m.Count != 0 && m.Count <= acceptedMax && m.Slot+Slot(m.Count-1) <= SlotMax
 	case KindFastAccepted, KindFastChosen:
 		// Tag 0 means "no tag", so the range of tags must neither start at 0 nor wrap around.
-		ok = m.Ballot != 0 && m.Slot != 0 && m.Count != 0 && m.Count <= AcceptedMax &&
+		ok = m.Ballot != 0 && m.Slot != 0 && m.Count != 0 && m.Count <= acceptedMax &&
 			m.Slot+Slot(m.Count-1) <= SlotMax &&
 			m.Tag != 0 && m.Tag+uint64(m.Count-1) >= m.Tag
 	case KindAny:
 		ok = m.Ballot != 0 && m.Slot != 0
 	case KindHeartbeat, KindHeartbeatAck:
-		ok = m.Ballot != 0 && m.Stamp <= StampMax && m.Span <= LeaseSpanMax
+		ok = m.Ballot != 0 && m.Stamp <= stampMax && m.Span <= LeaseSpanMax
 	case KindLease:
 		ok = m.Ballot != 0 && m.Slot != 0 && m.Chosen == 0 && m.Step < leaseStepEnd && m.Span <= LeaseSpanMax &&
 			(m.Step == LeaseReject) == (m.Promised != 0)
@@ -289,11 +289,11 @@ func (m *Message) check() error {
 	case KindReceipt:
 		ok = m.Ballot == 0 && m.Chosen == 0
 	case KindPiece:
-		ok = m.Ballot == 0 && m.Span <= StampMax && m.Total <= FrameMax && m.Offset <= m.Total &&
+		ok = m.Ballot == 0 && m.Span <= stampMax && m.Total <= FrameMax && m.Offset <= m.Total &&
 			uint64(len(m.Data)) <= m.Total-m.Offset
 	case KindSnapChunk, KindSnapAck:
 		// Compare by subtraction, because Offset+len(Data) could overflow for an offset near 2^64.
-		ok = m.Total <= SnapBytesMax && m.Offset <= m.Total && uint64(len(m.Data)) <= m.Total-m.Offset
+		ok = m.Total <= snapBytesMax && m.Offset <= m.Total && uint64(len(m.Data)) <= m.Total-m.Offset
 	}
 	if !ok {
 		return fmt.Errorf("%w: %v at ballot %v of slot %d to %d (%d), part %d of %d, offset %d+%d of %d", ErrFormat,

@@ -174,7 +174,7 @@ func genMessage(t *rapid.T) Message {
 		m.Ballot, m.Slot, m.Chosen, m.Data = 0, 0, 0, bytes.Clone(inner.Bytes())
 	case KindPiece:
 		m.Ballot, m.Data = 0, rapid.SliceOfN(rapid.Byte(), 1, 100).Draw(t, "data")
-		m.Span, m.Offset = rapid.Uint64Range(0, StampMax).Draw(t, "waited"), rapid.Uint64Range(0, 1<<20).Draw(t, "offset")
+		m.Span, m.Offset = rapid.Uint64Range(0, stampMax).Draw(t, "waited"), rapid.Uint64Range(0, 1<<20).Draw(t, "offset")
 		m.Total = m.Offset + uint64(len(m.Data)) + rapid.Uint64Range(0, 1<<20).Draw(t, "rest")
 	case KindReceipt:
 		m.Ballot, m.Chosen, m.Round = 0, 0, rapid.Uint64().Draw(t, "broken")
@@ -202,15 +202,15 @@ func genMessage(t *rapid.T) Message {
 			m.Scope = Scope(rapid.IntRange(0, int(ScopeAny)).Draw(t, "scope"))
 		}
 	case KindAccepted, KindChosen:
-		m.Count = rapid.Uint32Range(1, AcceptedMax).Draw(t, "count")
-		m.Slot = min(m.Slot, SlotMax-AcceptedMax)
+		m.Count = rapid.Uint32Range(1, acceptedMax).Draw(t, "count")
+		m.Slot = min(m.Slot, SlotMax-acceptedMax)
 	case KindFastAccepted, KindFastChosen:
-		m.Count = rapid.Uint32Range(1, AcceptedMax).Draw(t, "count")
-		m.Tag = rapid.Uint64Range(1, 1<<64-AcceptedMax).Draw(t, "tag")
-		m.Slot = min(m.Slot, SlotMax-AcceptedMax)
+		m.Count = rapid.Uint32Range(1, acceptedMax).Draw(t, "count")
+		m.Tag = rapid.Uint64Range(1, 1<<64-acceptedMax).Draw(t, "tag")
+		m.Slot = min(m.Slot, SlotMax-acceptedMax)
 	case KindHeartbeat, KindHeartbeatAck:
 		m.Round = rapid.Uint64().Draw(t, "round")
-		m.Stamp = rapid.Uint64Range(0, StampMax).Draw(t, "stamp")
+		m.Stamp = rapid.Uint64Range(0, stampMax).Draw(t, "stamp")
 		m.Span = rapid.Uint64Range(0, LeaseSpanMax).Draw(t, "span")
 		m.Chain = rapid.Uint32().Draw(t, "chain")
 	case KindLease:
@@ -226,7 +226,7 @@ func genMessage(t *rapid.T) Message {
 	case KindProbeAck:
 		m.Granted = rapid.Bool().Draw(t, "granted")
 	case KindSnapChunk, KindSnapAck:
-		m.Total = rapid.Uint64Range(0, SnapBytesMax).Draw(t, "total")
+		m.Total = rapid.Uint64Range(0, snapBytesMax).Draw(t, "total")
 		m.Offset = rapid.Uint64Range(0, m.Total).Draw(t, "offset")
 		if m.Kind == KindSnapChunk {
 			m.Data = anyBytes(int(min(500, m.Total-m.Offset))).Draw(t, "data")
@@ -263,7 +263,7 @@ func TestMembershipRoundTrip(t *testing.T) {
 			f := NewMembersAccept(m)
 			defer f.Release()
 			SealAccept(f, 1, 1, 1, NewBallot(1, 1), 1, 0)
-			if newer := f.Bytes()[4] == RecordVersionReplicas; newer != (len(m.ReadReplicas) > 0) {
+			if newer := f.Bytes()[4] == recordVersionReplicas; newer != (len(m.ReadReplicas) > 0) {
 				t.Fatalf("version %d with %d read replicas: only a build that knows them may read it", f.Bytes()[4],
 					len(m.ReadReplicas))
 			}
@@ -278,7 +278,7 @@ func TestMembershipRoundTrip(t *testing.T) {
 
 func genPromise(t *rapid.T, m *Message) {
 	m.Trimmed = anySlot(t, "trimmed", 0)
-	m.Parts = rapid.Uint16Range(1, PromisePartsMax).Draw(t, "parts")
+	m.Parts = rapid.Uint16Range(1, promisePartsMax).Draw(t, "parts")
 	m.Part = rapid.Uint16Range(0, m.Parts-1).Draw(t, "part")
 	m.First = anySlot(t, "first", 1)
 	m.Last = m.First + 10 + Slot(rapid.Uint64Range(0, 1<<62).Draw(t, "last"))

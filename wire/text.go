@@ -139,4 +139,4 @@ func LivesText(p []byte) (s string) {
 }
 
 // tagText formats a tag as its proposer and the last three digits of its counter, which starts at a random value.
-func tagText(tag uint64) string { return fmt.Sprintf("tag %d.%d", tag>>TagNodeShift, tag%1000) }
+func tagText(tag uint64) string { return fmt.Sprintf("tag %d.%d", tag>>tagNodeShift, tag%1000) }

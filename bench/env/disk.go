@@ -16,17 +16,12 @@ import (
 type (
 	// Disk describes the file system that holds a directory.
 	Disk = machine.Disk
-	// Quota is the cgroup CPU limit that applies to this process and its children.
-	Quota = machine.Quota
 	// Times summarizes a sample of durations, in nanoseconds.
 	Times = machine.Times
 )
 
 // DiskOf returns the file system that holds dir or, if dir does not exist yet, its nearest existing parent.
 func DiskOf(dir string) (Disk, error) { return machine.DiskOf(dir) }
-
-// ReadQuota reads the CPU limits of the process's cgroup and its ancestors.
-func ReadQuota() Quota { return machine.ReadQuota() }
 
 // Fsync measures the minimum cost of a group commit in dir, for the given length of time.
 func Fsync(ctx context.Context, dir string, length time.Duration) (Times, error) {

@@ -71,7 +71,7 @@ func Collect(dataDir string) Info {
 	i := Info{
 		OS: runtime.GOOS, Arch: runtime.GOARCH, Cores: runtime.NumCPU(), GOMAXPROCS: runtime.GOMAXPROCS(0),
 		Go:       runtime.Version(),
-		Governor: machine.ReadLine("/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor"), CPUQuota: ReadQuota().Cores,
+		Governor: machine.ReadLine("/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor"), CPUQuota: machine.ReadQuota().Cores,
 	}
 	if proc, err := openProc(); err == nil {
 		i.CPU = cpuModel(proc)

@@ -51,7 +51,7 @@ func openProc() (procfs.FS, error) {
 
 // ReadUsage takes a snapshot. It reads one small file for every process on the machine.
 func ReadUsage() Usage {
-	u := Usage{at: time.Now(), throttled: ReadQuota().Throttled}
+	u := Usage{at: time.Now(), throttled: machine.ReadQuota().Throttled}
 	if proc, err := openProc(); err == nil {
 		if stat, err := proc.Stat(); err == nil {
 			u.addCores(stat.CPU, usable())

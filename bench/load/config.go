@@ -243,7 +243,7 @@ func (c Config) Validate() error {
 	check(c.Values.Ratio >= 0 && c.Values.Ratio <= 1, "value-ratio", c.Values.Ratio,
 		"want the incompressible fraction of a value, above 0 and at most 1")
 	size := c.Values.Sizes.Max()
-	check(size >= 1 && size <= ValueBytesMax, "value-size", size, "a value has 1 to %d bytes", ValueBytesMax)
+	check(size >= 1 && size <= valueBytesMax, "value-size", size, "a value has 1 to %d bytes", valueBytesMax)
 	check(c.Blocks >= 1 && c.Blocks <= blocksMax, "blocks", c.Blocks, "want 1 to %d blocks per client", blocksMax)
 	check(c.BlockCommands >= 1 && c.BlockCommands <= wire.BlockCommandsMax, "block-commands", c.BlockCommands,
 		"want 1 to %d", wire.BlockCommandsMax)

@@ -74,7 +74,7 @@ func (t *Timeline) bucket(at int64) int {
 func (t *Timeline) start(bucket int) int64 { return t.Start + int64(bucket)*t.Width }
 
 func (t *Timeline) firstSuccess(o *Outage, at, until int64) {
-	first := int64(NoSuccess)
+	first := int64(noSuccess)
 	for i := t.bucket(at); i < t.bucket(until) && t.start(i) < first; i++ {
 		first = min(first, t.First[i])
 	}

@@ -13,7 +13,7 @@ const ms = int64(time.Millisecond)
 func series(length int64, perMs func(i int64) uint32, holes ...[2]int64) *Timeline {
 	t := &Timeline{Width: ms, Done: make([]uint32, length), First: make([]int64, length)}
 	for i := range length {
-		t.First[i] = NoSuccess
+		t.First[i] = noSuccess
 	}
 	for i := range length {
 		at := i
@@ -178,7 +178,7 @@ func TestTimelineCollects(t *testing.T) {
 	tl.due(at, at+5*ms)
 	out := tl.export(10 * ms)
 	n := timelineChunk - 1
-	if out.Done[n] != 3 || out.Done[n+1] != 4 || out.First[n] != at+2*ms-10*ms || out.First[n+1] != NoSuccess ||
+	if out.Done[n] != 3 || out.Done[n+1] != 4 || out.First[n] != at+2*ms-10*ms || out.First[n+1] != noSuccess ||
 		out.Start != -10*ms {
 		t.Errorf("%d %d %d", out.Done[n], out.Done[n+1], out.First[n])
 	}

@@ -315,7 +315,7 @@ func (g *Gather) add(i int, s *Share) error {
 // add merges o into t. Both must have the same start and bucket width.
 func (t *Timeline) add(o *Timeline) {
 	for len(t.Done) < len(o.Done) {
-		t.Done, t.First = append(t.Done, 0), append(t.First, NoSuccess)
+		t.Done, t.First = append(t.Done, 0), append(t.First, noSuccess)
 	}
 	for i := range o.Done {
 		t.Done[i] += o.Done[i]

@@ -126,9 +126,9 @@ func ParseBytes(flag, s string) (int64, error) {
 // FormatBytes formats n using the largest binary unit that divides it evenly, so that ParseBytes returns exactly n.
 func FormatBytes(n int64) string { return units.ExactBytes(n) }
 
-// ValueBytesMax is the maximum size of a value. It leaves enough space for the key and framing within the command size
+// valueBytesMax is the maximum size of a value. It leaves enough space for the key and framing within the command size
 // limit of package wire.
-const ValueBytesMax = 1<<20 - 256
+const valueBytesMax = 1<<20 - 256
 
 const sizesForm = "want a size (16), a range (uniform:1..1024) or a list (list:16,64,1KiB; a size listed twice is picked twice as often)"
 
@@ -148,8 +148,8 @@ func ParseSizes(s string) (Sizes, error) {
 		if err != nil {
 			return 0, wrong("value-size", s, sizesForm)
 		}
-		if n < 1 || n > ValueBytesMax {
-			return 0, wrong("value-size", s, "a value has 1 to %d bytes", ValueBytesMax)
+		if n < 1 || n > valueBytesMax {
+			return 0, wrong("value-size", s, "a value has 1 to %d bytes", valueBytesMax)
 		}
 		return int(n), nil
 	}

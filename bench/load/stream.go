@@ -128,15 +128,15 @@ func mergeStreams(into, from []Stream, origin int64) []Stream {
 
 // Stall is a period in which an operation of a stream was waiting or had failed, and none was acknowledged.
 type Stall struct {
-	Begin, End int64 // End is NoSuccess if no acknowledgement followed
+	Begin, End int64 // End is noSuccess if no acknowledgement followed
 }
 
 // Stalls returns the stream's stalls in chronological order.
 func (s *Stream) Stalls() (all []Stall) {
 	acked, unanswered := s.Acked.List, s.Unanswered.List
-	end, oldest := int64(NoSuccess), int64(NoSuccess) // oldest is the earliest due time of what ended after span i
+	end, oldest := int64(noSuccess), int64(noSuccess) // oldest is the earliest due time of what ended after span i
 	for i := len(acked) - 1; i >= -1; i-- {
-		before := Span{Last: -NoSuccess}
+		before := Span{Last: -noSuccess}
 		if i >= 0 {
 			before = acked[i]
 		}
@@ -157,7 +157,7 @@ func (s *Stream) Stalls() (all []Stall) {
 // FirstWait returns the period from the first time after at when an operation was waiting, until one that was due after
 // at was acknowledged. The period is empty if there was no such wait.
 func (s *Stream) FirstWait(at int64) Stall {
-	wait := Stall{NoSuccess, NoSuccess}
+	wait := Stall{noSuccess, noSuccess}
 	for _, v := range s.Acked.List {
 		if v.Newest >= at {
 			wait = Stall{min(wait.Begin, v.Oldest), min(wait.End, v.First)}

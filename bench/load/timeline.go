@@ -16,12 +16,12 @@ type Timeline struct {
 	Width int64
 	Done  []uint32 // number of operations acknowledged in each bucket
 	// First holds, for each bucket, the time of the earliest acknowledgement among the operations that were due in that
-	// bucket. It is NoSuccess if there is none.
+	// bucket. It is noSuccess if there is none.
 	First []int64
 }
 
-// NoSuccess is the value of Timeline.First for a bucket in which no operation was due, or none succeeded.
-const NoSuccess = math.MaxInt64
+// noSuccess is the value of Timeline.First for a bucket in which no operation was due, or none succeeded.
+const noSuccess = math.MaxInt64
 
 const (
 	timelineChunk  = 1 << 12
@@ -100,7 +100,7 @@ func (t *timeline) export(measure int64) *Timeline {
 	n := int(t.last.Load()) + 1
 	out := &Timeline{Start: -measure, Width: t.width, Done: make([]uint32, n), First: make([]int64, n)}
 	for i := range n {
-		out.First[i] = NoSuccess
+		out.First[i] = noSuccess
 		b := t.chunks[i/timelineChunk].Load()
 		if b == nil {
 			continue

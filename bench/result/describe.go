@@ -461,7 +461,7 @@ func (c *Cost) cells() (names, values []string) {
 	if *c == (Cost{}) {
 		return nil, nil
 	}
-	if !c.HasCounts() {
+	if !c.hasCounts() {
 		return []string{"cpu"}, []string{Duration(int64(c.CPU + 0.5))}
 	}
 	return []string{"cpu", "log", "network", "fsyncs", "messages", "allocations"},
@@ -469,8 +469,8 @@ func (c *Cost) cells() (names, values []string) {
 			share(c.Allocs)}
 }
 
-// HasCounts reports whether anything but the CPU time was measured. Other systems report no counts.
-func (c *Cost) HasCounts() bool { return *c != Cost{CPU: c.CPU} }
+// hasCounts reports whether anything but the CPU time was measured. Other systems report no counts.
+func (c *Cost) hasCounts() bool { return *c != Cost{CPU: c.CPU} }
 
 // share formats a count per operation. It formats a value below 0.1 as a frequency, such as "1 in 50".
 func share(v float64) string {

@@ -163,11 +163,11 @@ func (f *Fault) count(all []load.Interval, over, until int64) {
 	var ops uint64
 	areaEnd := until
 	if f.Healed != Never {
-		areaEnd = min(until, f.Healed+AreaAfterHeal)
+		areaEnd = min(until, f.Healed+areaAfterHeal)
 	}
 	for _, i := range all {
 		switch end := i.Start + i.Length; {
-		case i.Start >= f.At-AreaBefore && i.Start >= 0 && end <= f.At:
+		case i.Start >= f.At-areaBefore && i.Start >= 0 && end <= f.At:
 			before = append(before, i)
 		case end > f.At && i.Start < until: // includes the interval in which the fault was injected
 			f.Failed, f.Unknown = f.Failed+i.Failed, f.Unknown+i.Unknown

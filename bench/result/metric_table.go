@@ -87,7 +87,7 @@ func at(path string) source { return figure(path, true).value }
 // counted reads a cost that only this engine counts. It can be 0, like the fsyncs with --fsync never.
 func counted(of func(*Cost) float64) source {
 	return func(r *Result) (float64, string) {
-		if !r.Cost.HasCounts() {
+		if !r.Cost.hasCounts() {
 			return 0, "the nodes reported no counts"
 		}
 		return of(&r.Cost), ""

@@ -397,19 +397,19 @@ type FaultCost struct {
 	// each delayed by 2 s add 4 s. It is never negative.
 	//
 	// It sums the response time above the baseline over all operations acknowledged from the start of the fault until
-	// at most AreaAfterHeal after its repair. The baseline is the median of the intervals' mean response times, within
-	// AreaBefore before the fault.
+	// at most areaAfterHeal after its repair. The baseline is the median of the intervals' mean response times, within
+	// areaBefore before the fault.
 	//
 	// In an open loop this is the delay that users would experience. A closed loop sends less while it waits, so it
 	// understates the delay.
 	ExtraLatency int64 `json:"extra_latency_ns"`
 }
 
-// AreaBefore is the period before a fault that sets the baseline for FaultCost.ExtraLatency. AreaAfterHeal is how long
+// areaBefore is the period before a fault that sets the baseline for FaultCost.ExtraLatency. areaAfterHeal is how long
 // after the repair extra latency is still counted.
 const (
-	AreaBefore    = int64(5 * time.Second)
-	AreaAfterHeal = int64(5 * time.Second)
+	areaBefore    = int64(5 * time.Second)
+	areaAfterHeal = int64(5 * time.Second)
 )
 
 // Limits holds baseline measurements of the machine, taken alongside the run. A field is 0 if it was not measured.

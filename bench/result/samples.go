@@ -6,8 +6,8 @@ import (
 	"github.com/paxbench/paxbench/bench/load"
 )
 
-// ExtendedMax is the longest duration to which a run is extended for more samples.
-const ExtendedMax = 2 * time.Minute
+// extendedMax is the longest duration to which a run is extended for more samples.
+const extendedMax = 2 * time.Minute
 
 // Shortfall returns the factor by which the run must be longer to have enough samples, both to be valid and for the
 // percentiles in slos. It is at most 1 if the run has enough, or has none at all.
@@ -37,12 +37,12 @@ func SamplesFor(slos []SLO, reads float64) float64 {
 	return n
 }
 
-// Extend multiplies d by a shortfall and a margin, but not beyond ExtendedMax. It never returns less than d.
+// Extend multiplies d by a shortfall and a margin, but not beyond extendedMax. It never returns less than d.
 func Extend(d time.Duration, shortfall float64) time.Duration {
 	if shortfall <= 1 {
 		return d
 	}
-	return max(d, time.Duration(min(1.2*shortfall*float64(d), float64(ExtendedMax))).Round(time.Millisecond))
+	return max(d, time.Duration(min(1.2*shortfall*float64(d), float64(extendedMax))).Round(time.Millisecond))
 }
 
 // Refutes reports whether the run misses an objective in a way that more samples are unlikely to change: the figure was

@@ -144,9 +144,9 @@ type Head struct {
 // only among the calls on one key.
 const Registers = "registers"
 
-// FormatVersion is the newest version of the file format. A single-group history is written in version 1, which every
+// formatVersion is the newest version of the file format. A single-group history is written in version 1, which every
 // build can read.
-const FormatVersion = 2
+const formatVersion = 2
 
 // version returns the oldest format version that can represent this history.
 func (h *Head) version() int {

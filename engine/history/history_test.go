@@ -103,7 +103,7 @@ func TestRoundTrip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	head.Version = FormatVersion
+	head.Version = formatVersion
 	if h != head || end != tail || end.Calls != 20_000 || end.Ops != ops || end.Cut != Never || end.Dropped != 0 {
 		t.Errorf("%+v %+v, written %+v", h, end, tail)
 	}
@@ -368,7 +368,7 @@ func TestLaterFormat(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.Reset()
-	w.json(frameHead, map[string]any{"version": FormatVersion + 1, "seed": "elsewhere"})
+	w.json(frameHead, map[string]any{"version": formatVersion + 1, "seed": "elsewhere"})
 	if _, err := NewReader(&b); err == nil ||
 		!strings.Contains(err.Error(), "format version 3: this program reads up to 2") {
 		t.Error(err)

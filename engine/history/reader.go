@@ -54,9 +54,9 @@ func NewReader(src io.Reader) (*Reader, error) {
 	var head struct {
 		Version int `json:"version"`
 	}
-	if json.Unmarshal(r.plain, &head) == nil && (head.Version < 1 || head.Version > FormatVersion) {
+	if json.Unmarshal(r.plain, &head) == nil && (head.Version < 1 || head.Version > formatVersion) {
 		return nil, fmt.Errorf("history: format version %d: this program reads up to %d: use the one that recorded it",
-			head.Version, FormatVersion)
+			head.Version, formatVersion)
 	}
 	if err := json.Unmarshal(r.plain, &r.Head); err != nil {
 		return nil, r.damage("cannot decode the head: %v", err)

@@ -35,9 +35,9 @@ import (
 // A read replica is added by the same steps, except that it is not asked for promises because it does not vote.
 // Promoting a read replica is the same as adding a node that has already caught up.
 
-// MembersMax is the maximum number of members, including read replicas, that a change may produce. The members, the
+// membersMax is the maximum number of members, including read replicas, that a change may produce. The members, the
 // nodes that are leaving and a joining node must together fit into a set of wire.NodesMax bits.
-const MembersMax = wire.NodesMax - 4
+const membersMax = wire.NodesMax - 4
 
 // Change describes a membership change: adding a node, removing a node, promoting a read replica or changing a node's
 // address. It must request exactly one of these.
@@ -214,8 +214,8 @@ func (l *leader) plan(ch Change) (next wire.Membership, err error) {
 	case ch.Add.Node != 0 && now.Used(ch.Add.Node):
 		return refuse("node id %d may have been used before, and ids are never used again; the next free id is %d",
 			ch.Add.Node, now.Last+1)
-	case ch.Add.Node != 0 && len(all) >= MembersMax:
-		return refuse("the cluster already has %d members, and the limit is %d", len(all), MembersMax)
+	case ch.Add.Node != 0 && len(all) >= membersMax:
+		return refuse("the cluster already has %d members, and the limit is %d", len(all), membersMax)
 	case ch.Remove != 0 && !known(ch.Remove):
 		return refuse("node %d is not a member", ch.Remove)
 	case n == 1 && now.Has(ch.Remove):

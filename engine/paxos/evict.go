@@ -51,11 +51,8 @@ type reloaded struct {
 
 // Evict releases the values of applied slots from memory. keep is the number of bytes that the most recent values may
 // take. The caller must be able to read back the records that it received from Output (see Lacks). Only ModeMulti
-// evicts.
-func (r *Replica) Evict(keep int64) { r.EvictBut(keep, 0) }
-
-// EvictBut is like Evict, but also retains keepReloaded bytes of the values that were reloaded last.
-func (r *Replica) EvictBut(keep, keepReloaded int64) {
+// evicts. It also retains keepReloaded bytes of the values that were reloaded last.
+func (r *Replica) Evict(keep, keepReloaded int64) {
 	// A candidate must not evict. Phase 1 needs the values of our own votes to compare them with the peers' votes, even
 	// in slots that have been chosen since phase 1 began.
 	if r.c.Mode != ModeMulti || r.onlyVotes() ||

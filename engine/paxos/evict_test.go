@@ -64,9 +64,9 @@ func candidateKeepsItsVotes(t testing.TB) {
 		if st := nd.r.Status(); st.Role != Preparing || st.Applied != 3 {
 			t.Fatalf("the candidate has not applied a slot during phase 1: %+v", st)
 		}
-		nd.r.Evict(0)
+		nd.r.Evict(0, 0)
 		c.stepUntil("node 2 leads", func() bool { return nd.r.proposer.leading != nil })
-		if nd.r.Evict(0); nd.r.Evicted(3, 3) != 3 {
+		if nd.r.Evict(0, 0); nd.r.Evicted(3, 3) != 3 {
 			t.Fatalf("the new leader does not evict")
 		}
 		c.close()
@@ -87,7 +87,7 @@ func TestPromiseWaitsForEvictedVotes(t *testing.T) {
 			} {
 				c := chosenValues(t, last-1, Config{PromiseBytes: partBytes})
 				nd := c.node(2)
-				nd.r.Evict(0)
+				nd.r.Evict(0, 0)
 				for s := wire.Slot(1); s <= last; s++ {
 					if s != gone {
 						nd.reload(t, s, nil)
@@ -124,13 +124,13 @@ func TestWhatIsEvicted(t *testing.T) {
 	c := chosenValues(t, 2, Config{})
 	defer c.close()
 	r := c.node(2).r
-	if r.Evict(1 << 20); r.Evicted(1, 9) != 0 {
+	if r.Evict(1<<20, 0); r.Evicted(1, 9) != 0 {
 		t.Error("the tail that should stay in memory is evicted")
 	}
 	b := r.acceptor.promised
 	release(feed(r, wire.Message{Kind: wire.KindAccept, From: 1, Ballot: b, Slot: 4, Value: testNoop(t)}))
 	release(feed(r, wire.Message{Kind: wire.KindAccept, From: 1, Ballot: b, Slot: 5, Chosen: 4, Value: testNoop(t)}))
-	if r.Evict(0); r.Evicted(3, 3) != 3 || r.Evicted(4, 5) != 0 {
+	if r.Evict(0, 0); r.Evicted(3, 3) != 3 || r.Evicted(4, 5) != 0 {
 		t.Errorf("with slot 3 applied and slot 4 chosen, the evicted slots from 3 on begin at %d, and from 4 on at %d",
 			r.Evicted(3, 5), r.Evicted(4, 5))
 	}
@@ -154,7 +154,7 @@ func TestWhatIsEvicted(t *testing.T) {
 	nd := c.node(3)
 	c.crash(nd, 0)
 	c.start(nd)
-	if nd.r.Evict(0); nd.applied == 0 || nd.r.Evicted(1, 9) != 0 {
+	if nd.r.Evict(0, 0); nd.applied == 0 || nd.r.Evicted(1, 9) != 0 {
 		t.Errorf("after a restart with %d applied slots, slot %d is evicted", nd.applied, nd.r.Evicted(1, 9))
 	}
 }
@@ -168,7 +168,7 @@ func TestOnlyModeMultiEvicts(t *testing.T) {
 		nd := c.leader()
 		c.propose(nd, "a")
 		c.settle(10, func() bool { return false })
-		if nd.r.Evict(0); nd.applied == 0 || nd.r.Status().EvictedBytes != 0 {
+		if nd.r.Evict(0, 0); nd.applied == 0 || nd.r.Status().EvictedBytes != 0 {
 			t.Errorf("mode %v: %+v", mode, nd.r.Status())
 		}
 		c.close()
@@ -181,7 +181,7 @@ func TestReloadChecksTheRecord(t *testing.T) {
 	c := chosenValues(t, 1, Config{})
 	defer c.close()
 	nd := c.node(2)
-	nd.r.Evict(0)
+	nd.r.Evict(0, 0)
 	other := testAccept("other")
 	defer other.Release()
 	wire.SealAccept(other, testCluster, 1, 1, nd.r.acceptor.promised, 2, 1)
@@ -197,7 +197,7 @@ func TestReloadChecksTheRecord(t *testing.T) {
 	if nd.reload(t, 2, nil); nd.r.Evicted(2, 2) != 0 {
 		t.Error("the right record is not reloaded")
 	}
-	if nd.r.Evict(0); nd.r.Evicted(2, 2) == 0 {
+	if nd.r.Evict(0, 0); nd.r.Evicted(2, 2) == 0 {
 		t.Error("a reloaded slot is never evicted again")
 	}
 }

@@ -53,7 +53,7 @@ func TestLongLogTakesNoMemoryForEachSlot(t *testing.T) {
 			c.Frame.Release()
 		})
 		r.Applied(s)
-		r.Evict(0)
+		r.Evict(0, 0)
 		ev := &r.log.eviction
 		if n := len(r.log.ring) + len(ev.entries) + len(ev.index.runs) + len(ev.index.marks); n > last/100 {
 			t.Fatalf("%d items in memory at slot %d", n, s)

@@ -103,9 +103,6 @@ func (s *Seat) Accept(m *wire.Message) (higher wire.Ballot, mustRecord bool) {
 	return 0, true
 }
 
-// Promised returns the highest ballot promised, or 0 if there is none.
-func (s *Seat) Promised() wire.Ballot { return s.e.promised }
-
 // Vote returns the last vote, with its Slot unset. The value points into the retained frame. ok is false before the
 // first vote.
 func (s *Seat) Vote() (v wire.Vote, ok bool) {

@@ -357,7 +357,7 @@ func (ms *membership) free() int {
 			return i
 		}
 	}
-	// This is unreachable, because MembersMax leaves spare indexes.
+	// This is unreachable, because membersMax leaves spare indexes.
 	panic(fmt.Sprintf("BUG: paxos: no free node index: all %d are used by members", len(ms.nodes)))
 }
 
@@ -498,7 +498,7 @@ func (ms *membership) onMembers(m *wire.Message) (removed bool) {
 	}
 	isNewer := c.Slot > ms.newest().Slot || len(ms.newest().Members) == 0 && ms.newest().Slot == 0
 	all := c.All()
-	if ms.fixed || !isNewer || len(all) > MembersMax {
+	if ms.fixed || !isNewer || len(all) > membersMax {
 		ms.count.ignored++
 		return false
 	}

@@ -198,7 +198,7 @@ func TestInitialMembersGoOnlyToAJoiner(t *testing.T) {
 		expect(t, "sent "+name, sent(r, wire.KindMembers) > 0, name == "")
 	}
 	var most []wire.NodeID
-	for n := range wire.NodeID(MembersMax) {
+	for n := range wire.NodeID(membersMax) {
 		most = append(most, n+1)
 	}
 	for name, change := range map[string]func(*recovery, *wire.Membership){

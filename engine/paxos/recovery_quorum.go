@@ -103,7 +103,7 @@ func (rc *recovery) lacksInitialMembers() bool {
 // adoptInitialMembers takes the initial configuration from a member's message, as it would from a snapshot.
 func (rc *recovery) adoptInitialMembers(m *wire.Message) {
 	c, _, err := wire.ParseMembership(m.Members)
-	if err == nil && c.Slot == 0 && len(c.All()) <= MembersMax && rc.lacksInitialMembers() {
+	if err == nil && c.Slot == 0 && len(c.All()) <= membersMax && rc.lacksInitialMembers() {
 		rc.members.configs[0] = rc.members.configure(c)
 		rc.members.updateNodeSets()
 	}

@@ -221,9 +221,6 @@ func (r *Replica) Saving(s wire.Slot) {
 	r.acceptor.recordPrefix(min(s, r.learner.chosen))
 }
 
-// Installed is Install for a snapshot that has no log checksum.
-func (r *Replica) Installed(s wire.Slot, h Memberships) { r.Install(s, h, 0) }
-
 // Install tells the replica that a peer's snapshot at slot s is durable and has been loaded into the state machine. h
 // holds the snapshot's configurations, and may be nil if the membership never changes. checksum is the Chosen.Checksum
 // of slot s, or 0. Install never lowers the promise or the chosen prefix.

@@ -338,7 +338,7 @@ func (s *swarm) reads(nd *testNode) {
 
 func (s *swarm) evict(nd *testNode) {
 	s.flush(nd)
-	nd.r.Evict(oneOf[int64](s.rng, 0, 300))
+	nd.r.Evict(oneOf[int64](s.rng, 0, 300), 0)
 }
 
 // hint gives a node one of the inputs that affect only its timing. They may be wrong.

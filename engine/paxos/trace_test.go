@@ -379,7 +379,7 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		wire.SealAccept(f, testCluster, 1, e.ballot.Node(), e.ballot, s, 0)
 		nd.r.log.put(e, f, e.ballot)
 	case "evict":
-		nd.r.Evict(0)
+		nd.r.Evict(0, 0)
 		fmt.Fprintf(&tr.out, "%d bytes evicted\n", nd.r.Status().EvictedBytes)
 	case "reload":
 		tr.c.reload(nd)

@@ -207,7 +207,7 @@ func (b *Batch) missing(c Counts) (names []string) {
 	}
 	vital := Vital
 	if b.Beyond {
-		vital = VitalBeyond
+		vital = vitalBeyond
 	}
 	for _, name := range vital {
 		if c[name] == 0 {

@@ -417,9 +417,9 @@ var Vital = append(faultNames(),
 	"jumps chosen",
 )
 
-// VitalBeyond lists the events that must occur at least once in a large batch that sets Beyond. It is used instead of
+// vitalBeyond lists the events that must occur at least once in a large batch that sets Beyond. It is used instead of
 // Vital.
-var VitalBeyond = []string{
+var vitalBeyond = []string{
 	"beyond: the ends of all logs damaged", "beyond: a quorum's logs damaged", "beyond: a quorum's directories emptied",
 	"beyond: logs exchanged",
 	"beyond: the same slot damaged on all", "beyond: other slots damaged on each",

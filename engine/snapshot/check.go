@@ -32,10 +32,10 @@ func (c *Check) Write(p []byte) (int, error) {
 // Err returns an *Error if the bytes written so far are not a complete, undamaged snapshot file.
 func (c *Check) Err() error {
 	if len(c.end) < checkedEnd || string(c.end[checkedEnd-len(tailMagic):]) != tailMagic {
-		return &Error{Err: ErrCut, Detail: "the trailer is missing"}
+		return &Error{Err: errCut, Detail: "the trailer is missing"}
 	}
 	if !bytes.Equal(c.sum.Sum(nil), c.end[:sha256.Size]) {
-		return &Error{Err: ErrDamaged, Detail: "checksum mismatch"}
+		return &Error{Err: errDamaged, Detail: "checksum mismatch"}
 	}
 	return nil
 }

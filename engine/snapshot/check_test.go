@@ -46,7 +46,7 @@ func TestCheck(t *testing.T) {
 		if err := check(changed, 64); err == nil && !inLength {
 			t.Errorf("a change to byte %d was not detected", at)
 		}
-		if err := check(original[:at], 64); !errors.Is(err, ErrCut) && !errors.Is(err, ErrDamaged) {
+		if err := check(original[:at], 64); !errors.Is(err, errCut) && !errors.Is(err, errDamaged) {
 			t.Errorf("cut at %d: %v", at, err)
 		}
 	}

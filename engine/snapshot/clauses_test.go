@@ -67,8 +67,8 @@ func TestVersionOrDamage(t *testing.T) {
 	}{
 		{version + versionsAhead, true, ErrVersion},
 		{version + 1, false, ErrVersion},
-		{version + versionsAhead, false, ErrDamaged},
-		{version, false, ErrDamaged},
+		{version + versionsAhead, false, errDamaged},
+		{version, false, errDamaged},
 	} {
 		p := appendHeader(nil, testMeta)
 		le.PutUint32(p[8:], test.version)
@@ -103,9 +103,9 @@ func TestChangedSinceVerify(t *testing.T) {
 		content []byte
 		want    error
 	}{
-		{"another body", other, ErrStale},
-		{"other notes", bytes.Replace(original, []byte(testMeta.Notes), []byte("NOTES"), 1), ErrStale},
-		{"truncated", original[:len(original)-1], ErrCut},
+		{"another body", other, errStale},
+		{"other notes", bytes.Replace(original, []byte(testMeta.Notes), []byte("NOTES"), 1), errStale},
+		{"truncated", original[:len(original)-1], errCut},
 	} {
 		fs := place(original)
 		f, err := Latest(fs, "d", testMeta.Cluster, testMeta.Group)
@@ -124,7 +124,7 @@ func TestChangedSinceVerify(t *testing.T) {
 // TestShortBodyIsRefused checks that a body that ends before its recorded length does not pass as complete, although
 // the file's checksum is valid.
 func TestShortBodyIsRefused(t *testing.T) {
-	for raw, want := range map[uint64]error{4: nil, 5: ErrDamaged} {
+	for raw, want := range map[uint64]error{4: nil, 5: errDamaged} {
 		fs := place(forged(testMeta, raw, []byte(frameHead+"\x21\x00\x00body"))) // one raw block of 4 bytes
 		f, err := Latest(fs, "d", testMeta.Cluster, testMeta.Group)
 		if err != nil {
@@ -153,10 +153,10 @@ func TestBadChunksDoNotStopATransfer(t *testing.T) {
 		have          uint64
 		err           error
 	}{
-		{"another group's snapshot", false, uint64(len(other)), 0, other, 0, ErrForeign},
+		{"another group's snapshot", false, uint64(len(other)), 0, other, 0, errForeign},
 		{"part of a newer header", true, total, 0, original[:10], 10, nil},
 		{"the start of the file", false, total, 0, original[:100], 100, nil},
-		{"a file that is too small", true, 10, 0, original[:10], 0, ErrCut},
+		{"a file that is too small", true, 10, 0, original[:10], 0, errCut},
 		{"the rest of the file", false, total, 100, original[100:], total, nil},
 	} {
 		s := slot

@@ -166,14 +166,14 @@ func TestReceiverRefusesBadCopies(t *testing.T) {
 		data   []byte
 		want   error
 	}{
-		"foreign":         {slot, uint64(len(foreignFile)), 0, foreignFile[:100], ErrForeign},
-		"another slot":    {slot + 1, total, 0, original[:100], ErrStale},
-		"flipped":         {slot, total, 0, flipped, ErrDamaged},
-		"not a snapshot":  {slot, 500, 0, make([]byte, 500), ErrDamaged},
-		"too small":       {slot, 100, 0, original[:100], ErrCut},
-		"beyond its end":  {slot, total, total - 1, original[:2], ErrCut},
-		"offset overflow": {slot, total, 1 << 63, original[:2], ErrCut},
-		"absurd total":    {slot, 1 << 62, 0, original, ErrCut},
+		"foreign":         {slot, uint64(len(foreignFile)), 0, foreignFile[:100], errForeign},
+		"another slot":    {slot + 1, total, 0, original[:100], errStale},
+		"flipped":         {slot, total, 0, flipped, errDamaged},
+		"not a snapshot":  {slot, 500, 0, make([]byte, 500), errDamaged},
+		"too small":       {slot, 100, 0, original[:100], errCut},
+		"beyond its end":  {slot, total, total - 1, original[:2], errCut},
+		"offset overflow": {slot, total, 1 << 63, original[:2], errCut},
+		"absurd total":    {slot, 1 << 62, 0, original, errCut},
 	} {
 		ack, err := r.Chunk(c.slot, c.total, c.offset, c.data)
 		if !errors.Is(err, c.want) || ack.Installed != nil {
@@ -285,7 +285,7 @@ func TestHostileStreamsAreBounded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err) // the checksums are valid, so only reading the body should fail
 	}
-	if _, err := readBody(f); !errors.Is(err, ErrDamaged) {
+	if _, err := readBody(f); !errors.Is(err, errDamaged) {
 		t.Fatalf("window of 128 MiB: %v", err)
 	}
 	small := []byte{0x28, 0xB5, 0x2F, 0xFD, 0x00, 0, 0x21, 0, 0, 1, 2, 3, 4}
@@ -293,7 +293,7 @@ func TestHostileStreamsAreBounded(t *testing.T) {
 	if f, err = Verify(nil, path); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := readBody(f); !errors.Is(err, ErrDamaged) {
+	if _, err := readBody(f); !errors.Is(err, errDamaged) {
 		t.Fatalf("body longer than it says: %v", err)
 	}
 	forge(t, path, testMeta, 4, small)

@@ -31,7 +31,7 @@ func Latest(fs FS, dir string, c wire.ClusterID, g wire.GroupID) (*File, error) 
 			return nil, err
 		}
 		if err == nil && f.Meta.Cluster != c {
-			err = at(f.Path, &Error{Err: ErrForeign, Detail: fmt.Sprintf("got cluster %d, want %d", f.Meta.Cluster, c)})
+			err = at(f.Path, &Error{Err: errForeign, Detail: fmt.Sprintf("got cluster %d, want %d", f.Meta.Cluster, c)})
 		}
 		if err != nil {
 			refused = append(refused, err)

@@ -55,7 +55,7 @@ func (l *scenario) receive(r *Receiver, upTo int) error {
 	for at < uint64(upTo) {
 		end := min(at+500, total)
 		ack, err := r.Chunk(44, total, at, l.copy[at:end])
-		if refused := errors.Is(err, ErrDamaged) || errors.Is(err, ErrCut); refused && ack.Offset == 0 {
+		if refused := errors.Is(err, errDamaged) || errors.Is(err, errCut); refused && ack.Offset == 0 {
 			at = 0 // the part file left by a crash was invalid, so start over
 			continue
 		}

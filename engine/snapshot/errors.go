@@ -5,26 +5,26 @@ import "errors"
 // These errors are the reasons for refusing a snapshot file. They are returned wrapped in an *Error that names the
 // file.
 var (
-	// ErrCut means that the file is truncated, or that its size differs from the size recorded in it.
-	ErrCut = errors.New("truncated")
+	// errCut means that the file is truncated, or that its size differs from the size recorded in it.
+	errCut = errors.New("truncated")
 
-	// ErrDamaged means that a checksum does not match.
-	ErrDamaged = errors.New("damaged")
+	// errDamaged means that a checksum does not match.
+	errDamaged = errors.New("damaged")
 
 	// ErrVersion means that the file was written by a build that uses another file format.
 	ErrVersion = errors.New("unsupported format version")
 
-	// ErrForeign means that the snapshot belongs to another cluster or group.
-	ErrForeign = errors.New("belongs to another cluster or group")
+	// errForeign means that the snapshot belongs to another cluster or group.
+	errForeign = errors.New("belongs to another cluster or group")
 
-	// ErrStale means that the file is intact but holds a different snapshot than its name indicates.
-	ErrStale = errors.New("content does not match the file name")
+	// errStale means that the file is intact but holds a different snapshot than its name indicates.
+	errStale = errors.New("content does not match the file name")
 )
 
 // ErrNone means that the directory holds no snapshot file of the group, valid or invalid.
 var ErrNone = errors.New("snapshot: no snapshot found")
 
-// Error describes why a snapshot file was refused. It wraps ErrCut, ErrDamaged, ErrVersion, ErrForeign, ErrStale or a
+// Error describes why a snapshot file was refused. It wraps errCut, errDamaged, ErrVersion, errForeign, errStale or a
 // file system error. Nothing was changed on disk.
 type Error struct {
 	File   string // the file's path

@@ -64,7 +64,7 @@ func readNotes(f FileHandle, stream uint64, m *Meta) error {
 	}
 	n := uint64(le.Uint32(h[4:]))
 	if n < 4 || n > min(4+NotesMax, stream) {
-		return &Error{Err: ErrDamaged, Detail: fmt.Sprintf("notes of %d bytes", n)}
+		return &Error{Err: errDamaged, Detail: fmt.Sprintf("notes of %d bytes", n)}
 	}
 	p := make([]byte, n)
 	err := readFull(f, p, headerSize+int64(len(h)))
@@ -99,10 +99,10 @@ const versionsAhead = 1000
 // version may compute the CRC differently.
 func parseHeader(p []byte) (Meta, error) {
 	if len(p) < headerSize {
-		return Meta{}, &Error{Err: ErrCut, Detail: fmt.Sprintf("%d bytes are too few for a header", len(p))}
+		return Meta{}, &Error{Err: errCut, Detail: fmt.Sprintf("%d bytes are too few for a header", len(p))}
 	}
 	if string(p[:8]) != headMagic {
-		return Meta{}, &Error{Err: ErrDamaged, Detail: "not a snapshot file (bad magic)"}
+		return Meta{}, &Error{Err: errDamaged, Detail: "not a snapshot file (bad magic)"}
 	}
 	crcOK := le.Uint32(p[60:]) == crc32.Checksum(p[:60], wire.Castagnoli)
 	if v := le.Uint32(p[8:]); v != version && crcOK || v > version && v < version+versionsAhead && !versionDamaged(p) {
@@ -110,7 +110,7 @@ func parseHeader(p []byte) (Meta, error) {
 			Detail: fmt.Sprintf("version %d, this build reads %d: run the build that wrote it", v, version)}
 	}
 	if !crcOK {
-		return Meta{}, &Error{Err: ErrDamaged, Detail: "header checksum mismatch"}
+		return Meta{}, &Error{Err: errDamaged, Detail: "header checksum mismatch"}
 	}
 	return Meta{
 		Group:   wire.GroupID(le.Uint32(p[12:])),
@@ -145,12 +145,12 @@ func appendLengths(dst []byte, raw, stream uint64) []byte {
 func parseTrailer(p []byte, size int64) (trailer, error) {
 	var t trailer
 	if len(p) != trailerSize || string(p[56:]) != tailMagic {
-		return t, &Error{Err: ErrCut, Detail: "the trailer is missing"}
+		return t, &Error{Err: errCut, Detail: "the trailer is missing"}
 	}
 	t.raw, t.stream = le.Uint64(p), le.Uint64(p[8:])
 	copy(t.sum[:], p[trailerHashed:])
 	if said := le.Uint64(p[48:]); said != uint64(size) || t.stream != uint64(size)-headerSize-trailerSize {
-		return t, &Error{Err: ErrCut, Detail: fmt.Sprintf("the file has %d bytes instead of %d", size, said)}
+		return t, &Error{Err: errCut, Detail: fmt.Sprintf("the file has %d bytes instead of %d", size, said)}
 	}
 	return t, nil
 }

@@ -56,7 +56,7 @@ func Verify(fs FS, path string) (*File, error) {
 		return nil, at(path, err)
 	}
 	if name := Name(v.Meta.Group, v.Meta.Slot); name != filepath.Base(path) {
-		return nil, at(path, &Error{Err: ErrStale, Detail: "its header says " + name})
+		return nil, at(path, &Error{Err: errStale, Detail: "its header says " + name})
 	}
 	v.Path, v.fs = path, fs
 	return v, nil
@@ -75,7 +75,7 @@ func verify(f FileHandle) (*File, error) {
 		return nil, err
 	}
 	if !bytes.Equal(sum.Sum(nil), t.sum[:]) {
-		return nil, &Error{Err: ErrDamaged, Detail: "checksum mismatch"}
+		return nil, &Error{Err: errDamaged, Detail: "checksum mismatch"}
 	}
 	return &File{Meta: m, Size: size, Raw: int64(t.raw), Sum: t.sum}, nil
 }
@@ -88,7 +88,7 @@ func readEnds(f FileHandle) (Meta, trailer, int64, error) {
 	}
 	if size < headerSize+trailerSize {
 		return Meta{}, trailer{}, 0,
-			&Error{Err: ErrCut, Detail: fmt.Sprintf("%d bytes are too few for a snapshot", size)}
+			&Error{Err: errCut, Detail: fmt.Sprintf("%d bytes are too few for a snapshot", size)}
 	}
 	var b [headerSize]byte
 	if err := readFull(f, b[:], 0); err != nil {
@@ -109,14 +109,14 @@ func readEnds(f FileHandle) (Meta, trailer, int64, error) {
 	return m, t, size, err
 }
 
-// readFull fills p from f at offset. It returns an error that wraps ErrCut if the file is too short.
+// readFull fills p from f at offset. It returns an error that wraps errCut if the file is too short.
 func readFull(f FileHandle, p []byte, offset int64) error {
 	n, err := f.ReadAt(p, offset)
 	if n == len(p) {
 		return nil
 	}
 	if err == nil || errors.Is(err, io.EOF) {
-		return &Error{Err: ErrCut, Detail: fmt.Sprintf("ends at byte %d", offset+int64(n))}
+		return &Error{Err: errCut, Detail: fmt.Sprintf("ends at byte %d", offset+int64(n))}
 	}
 	return err
 }
@@ -143,7 +143,7 @@ func (f *File) Open() (io.ReadCloser, error) {
 		zstd.WithDecoderMaxWindow(WindowBytes), zstd.WithDecoderMaxMemory(WindowBytes), zstd.WithDecodeBuffersBelow(0))
 	if err != nil {
 		_ = h.Close()
-		return nil, at(f.Path, &Error{Err: ErrDamaged, Detail: err.Error()})
+		return nil, at(f.Path, &Error{Err: errDamaged, Detail: err.Error()})
 	}
 	return r, nil
 }
@@ -153,7 +153,7 @@ func (f *File) Open() (io.ReadCloser, error) {
 func (f *File) recheck(h FileHandle) (trailer, int64, error) {
 	m, t, size, err := readEnds(h)
 	if err == nil && (m != f.Meta || t.sum != f.Sum) {
-		err = &Error{Err: ErrStale, Detail: "replaced since it was verified"}
+		err = &Error{Err: errStale, Detail: "replaced since it was verified"}
 	}
 	if err != nil {
 		_ = h.Close()
@@ -182,11 +182,11 @@ func (r *bodyReader) Read(p []byte) (int, error) {
 	r.n += uint64(n)
 	switch {
 	case r.n > r.t.raw:
-		n, err = 0, at(r.path, &Error{Err: ErrDamaged, Detail: "the body exceeds its recorded length"})
+		n, err = 0, at(r.path, &Error{Err: errDamaged, Detail: "the body exceeds its recorded length"})
 	case errors.Is(err, io.EOF):
 		err = r.finish()
 	case err != nil:
-		err = at(r.path, &Error{Err: ErrDamaged, Detail: err.Error()})
+		err = at(r.path, &Error{Err: errDamaged, Detail: err.Error()})
 	}
 	r.err = err
 	return n, err
@@ -199,7 +199,7 @@ func (r *bodyReader) finish() error {
 	}
 	r.sum.Write(appendLengths(nil, r.t.raw, r.t.stream))
 	if r.n != r.t.raw || !bytes.Equal(r.sum.Sum(nil), r.t.sum[:]) {
-		return at(r.path, &Error{Err: ErrDamaged, Detail: "the body does not match its checksum"})
+		return at(r.path, &Error{Err: errDamaged, Detail: "the body does not match its checksum"})
 	}
 	return io.EOF
 }

@@ -68,7 +68,7 @@ func NewReceiver(c ReceiverConfig) *Receiver {
 // completes the file, Chunk verifies, syncs and installs the file.
 //
 // The Ack is valid even if there is an error: the transfer continues or restarts from Ack.Offset. An *Error that wraps
-// ErrDamaged, ErrCut, ErrForeign or ErrStale means that the received data was refused and discarded. All other errors
+// errDamaged, errCut, errForeign or errStale means that the received data was refused and discarded. All other errors
 // come from the local file system.
 func (r *Receiver) Chunk(slot wire.Slot, total, offset uint64, data []byte) (Ack, error) {
 	if slot <= r.c.Have {
@@ -90,7 +90,7 @@ func (r *Receiver) Chunk(slot wire.Slot, total, offset uint64, data []byte) (Ack
 		return Ack{Ignored: true}, nil
 	}
 	if total > r.c.TotalMax || total < headerSize+trailerSize || offset > total || uint64(len(data)) > total-offset {
-		return Ack{Ignored: true}, &Error{File: r.name(slot), Err: ErrCut,
+		return Ack{Ignored: true}, &Error{File: r.name(slot), Err: errCut,
 			Detail: fmt.Sprintf("invalid chunk: %d bytes at offset %d of a %d-byte file (size limit %d)", len(data),
 				offset, total, r.c.TotalMax)}
 	}
@@ -267,12 +267,12 @@ func (r *Receiver) checkHeader() error {
 
 func (r *Receiver) checkMeta(m Meta) error {
 	if m.Cluster != r.c.Cluster || m.Group != r.c.Group {
-		return &Error{File: r.path, Err: ErrForeign,
+		return &Error{File: r.path, Err: errForeign,
 			Detail: fmt.Sprintf("got cluster %d group %d, want cluster %d group %d",
 				m.Cluster, m.Group, r.c.Cluster, r.c.Group)}
 	}
 	if m.Slot != r.slot {
-		return &Error{File: r.path, Err: ErrStale, Detail: fmt.Sprintf("slot %d, announced as %d", m.Slot, r.slot)}
+		return &Error{File: r.path, Err: errStale, Detail: fmt.Sprintf("slot %d, announced as %d", m.Slot, r.slot)}
 	}
 	return nil
 }
@@ -287,7 +287,7 @@ func (r *Receiver) finish() error {
 		return err
 	}
 	if uint64(v.Size) != r.total {
-		return &Error{File: r.path, Err: ErrCut, Detail: fmt.Sprintf("%d bytes, announced as %d", v.Size, r.total)}
+		return &Error{File: r.path, Err: errCut, Detail: fmt.Sprintf("%d bytes, announced as %d", v.Size, r.total)}
 	}
 	if err := r.f.Sync(); err != nil {
 		return fmt.Errorf("snapshot: sync part: %w", err)

@@ -106,14 +106,14 @@ func TestEveryTruncationIsRefused(t *testing.T) {
 		if err := os.WriteFile(path, original[:n], 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Verify(nil, path); !errors.Is(err, ErrCut) {
+		if _, err := Verify(nil, path); !errors.Is(err, errCut) {
 			t.Fatalf("cut to %d of %d bytes: %v", n, len(original), err)
 		}
 	}
 	if err := os.WriteFile(path, append(original, 0), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Verify(nil, path); !errors.Is(err, ErrCut) {
+	if _, err := Verify(nil, path); !errors.Is(err, errCut) {
 		t.Fatalf("one byte too many: %v", err)
 	}
 }
@@ -140,7 +140,7 @@ func TestEveryBitFlipIsRefused(t *testing.T) {
 		}
 		_, err := Verify(nil, path)
 		var e *Error
-		if !errors.As(err, &e) || e.File != path || !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrCut) {
+		if !errors.As(err, &e) || e.File != path || !errors.Is(err, errDamaged) && !errors.Is(err, errCut) {
 			t.Fatalf("bit %d: %v", i, err)
 		}
 		if got, err := readBody(good); err == nil {
@@ -161,17 +161,17 @@ func TestLatestFallsBackToTheNextOlderGoodFile(t *testing.T) {
 		reason error
 		do     func(t *testing.T, dir, path string)
 	}{
-		"cut": {ErrCut, func(t *testing.T, dir, path string) {
+		"cut": {errCut, func(t *testing.T, dir, path string) {
 			if err := os.Truncate(path, 100); err != nil {
 				t.Fatal(err)
 			}
 		}},
-		"stale": {ErrStale, func(t *testing.T, dir, path string) {
+		"stale": {errStale, func(t *testing.T, dir, path string) {
 			mustCopy(t, filepath.Join(dir, Name(old.Group, old.Slot)), path)
 		}},
-		"foreign": {ErrForeign, func(t *testing.T, dir, path string) { mustWrite(t, nil, dir, foreign, []byte("x")) }},
+		"foreign": {errForeign, func(t *testing.T, dir, path string) { mustWrite(t, nil, dir, foreign, []byte("x")) }},
 		"version": {ErrVersion, func(t *testing.T, dir, path string) { rewriteVersion(t, path) }},
-		"empty": {ErrCut, func(t *testing.T, dir, path string) {
+		"empty": {errCut, func(t *testing.T, dir, path string) {
 			if err := os.Truncate(path, 0); err != nil {
 				t.Fatal(err)
 			}
@@ -238,7 +238,7 @@ func TestLatestTellsNoneFromAllBad(t *testing.T) {
 	}
 	_, err := Latest(nil, dir, testMeta.Cluster, testMeta.Group)
 	var all *AllRefusedError
-	if !errors.As(err, &all) || !errors.Is(err, ErrCut) || errors.Is(err, ErrNone) {
+	if !errors.As(err, &all) || !errors.Is(err, errCut) || errors.Is(err, ErrNone) {
 		t.Fatalf("only a bad file: %v", err)
 	}
 	if _, err := Latest(nil, filepath.Join(dir, "absent"), 1, 1); err == nil || errors.Is(err, ErrNone) {

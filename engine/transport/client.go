@@ -100,7 +100,7 @@ func (c *ClientConn) Send(f *wire.Buffer) bool {
 		return c.count.discard(f, DropClosed)
 	}
 	if c.server {
-		c.fail(&rejection{RejectOverflow, ErrOverflow})
+		c.fail(&rejection{RejectOverflow, errOverflow})
 	}
 	return c.count.discard(f, DropFull)
 }
@@ -256,7 +256,7 @@ func (c *ClientConn) write() {
 		last := c.closeAsked.Load()
 		if err := c.writeQueued(); err != nil {
 			if isTimeout(err) {
-				err = &rejection{RejectOverflow, fmt.Errorf("%w: %w", ErrOverflow, err)}
+				err = &rejection{RejectOverflow, fmt.Errorf("%w: %w", errOverflow, err)}
 			}
 			c.fail(err)
 			return

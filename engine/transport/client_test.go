@@ -195,7 +195,7 @@ func TestClientThatNeverReads(t *testing.T) {
 					t.Fatal("unbounded")
 				}
 			}
-			if err := node.end(t); !errors.Is(err, ErrOverflow) {
+			if err := node.end(t); !errors.Is(err, errOverflow) {
 				t.Errorf("end: %v", err)
 			}
 			<-node.conn.Done()
@@ -224,7 +224,7 @@ func TestClientThatStopsReading(t *testing.T) {
 			b.conn.Send(query(testCluster, i, 1<<20))
 		}
 	}
-	if err := node.end(t); !errors.Is(err, ErrOverflow) {
+	if err := node.end(t); !errors.Is(err, errOverflow) {
 		t.Errorf("end: %v", err)
 	}
 	for i := range uint64(8) {

@@ -20,7 +20,7 @@ type LinkState struct {
 // can be reached now: a firewall may have started to drop packets, or a certificate may have expired. CheckLink
 // therefore also asks the peer for its identity over a new connection.
 func (t *TCP) CheckLink(ctx context.Context, id wire.NodeID) LinkState {
-	out, in := t.LinkWorks(id)
+	out, in := t.linkWorks(id)
 	s := LinkState{Addr: t.PeerAddr(id), Inbound: in}
 	switch l := t.link(id); {
 	case l == nil:

@@ -51,9 +51,9 @@ func (p *pulse) dead() bool { return p.silent.Add(1) == deadChecks+1 }
 
 func (p *pulse) late() bool { return p.silent.Load() > lateChecks }
 
-// LinkWorks reports whether the connections with a peer are known to deliver data. out means that the peer has recently
+// linkWorks reports whether the connections with a peer are known to deliver data. out means that the peer has recently
 // confirmed that this node's data arrives, and in means that the peer's data has recently arrived.
-func (t *TCP) LinkWorks(id wire.NodeID) (out, in bool) {
+func (t *TCP) linkWorks(id wire.NodeID) (out, in bool) {
 	o, i := t.link(id).current(), t.inbound(id)
 	return o != nil && !o.pulse.late(), i != nil && !i.pulse.late()
 }

@@ -107,7 +107,7 @@ func TestDeadConnectionIsReplaced(t *testing.T) {
 				for range lateChecks + 1 {
 					a.checkLinks()
 				}
-				if out, _ := a.LinkWorks(2); out {
+				if out, _ := a.linkWorks(2); out {
 					t.Error("a dead link is reported as working")
 				}
 				eventually(t, "a new connection", func() bool {
@@ -116,8 +116,8 @@ func TestDeadConnectionIsReplaced(t *testing.T) {
 				})
 				a.Send(2, newFrame(1, 16, 7))
 				inB.next(t)
-				out, _ := a.LinkWorks(2)
-				if _, in := b.LinkWorks(1); !out || !in {
+				out, _ := a.linkWorks(2)
+				if _, in := b.linkWorks(1); !out || !in {
 					t.Errorf("the new connection works for the sender: %v, for the receiver: %v", out, in)
 				}
 			})

@@ -130,7 +130,7 @@ func (n *loopNode) Serve(h func(from wire.NodeID, f *wire.Buffer)) error {
 	case n.stopped:
 		return ErrClosed
 	case n.handler != nil:
-		return ErrServing
+		return errServing
 	}
 	n.handler = h
 	return nil

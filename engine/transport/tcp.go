@@ -193,7 +193,7 @@ func (t *TCP) Serve(h func(from wire.NodeID, f *wire.Buffer)) error {
 	case t.closed:
 		return ErrClosed
 	case t.serving:
-		return ErrServing
+		return errServing
 	case h == nil:
 		panic("BUG: transport: Serve without a handler")
 	}

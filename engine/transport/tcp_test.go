@@ -310,7 +310,7 @@ func TestListenErrors(t *testing.T) {
 	if err := n.Serve(discard); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.Serve(discard); !errors.Is(err, ErrServing) {
+	if err := n.Serve(discard); !errors.Is(err, errServing) {
 		t.Errorf("second Serve: %v", err)
 	}
 }

@@ -38,10 +38,10 @@ type Transport interface {
 var (
 	// ErrClosed means that the transport or connection was closed on this side.
 	ErrClosed = errors.New("transport: closed")
-	// ErrServing means that Serve was called twice.
-	ErrServing = errors.New("transport: already serving")
-	// ErrOverflow means that the connection was closed because the other side was not reading.
-	ErrOverflow = errors.New("transport: reader too slow, send queue overflowed")
+	// errServing means that Serve was called twice.
+	errServing = errors.New("transport: already serving")
+	// errOverflow means that the connection was closed because the other side was not reading.
+	errOverflow = errors.New("transport: reader too slow, send queue overflowed")
 )
 
 // Drop is the reason why a frame was not sent.

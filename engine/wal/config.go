@@ -19,7 +19,7 @@ type FS = vfs.FS
 const (
 	SegmentBytesDefault = 64 << 20
 	SegmentBytesMax     = 1 << 30
-	FirstBytesDefault   = 512 << 10
+	firstBytesDefault   = 512 << 10
 	SparesDefault       = 8
 )
 
@@ -154,7 +154,7 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	c.SegmentBytes = cmp.Or(c.SegmentBytes, SegmentBytesDefault)
 	c.SegmentBytes = max(alignUp(c.SegmentBytes, pageSize), segmentBytesMin)
-	c.FirstBytes = cmp.Or(c.FirstBytes, FirstBytesDefault)
+	c.FirstBytes = cmp.Or(c.FirstBytes, firstBytesDefault)
 	c.FirstBytes = min(max(alignUp(c.FirstBytes, pageSize), segmentBytesMin), c.SegmentBytes)
 	c.SparesMax = cmp.Or(c.SparesMax, SparesDefault)
 	if c.FS == nil {

@@ -268,9 +268,6 @@ func unused(fsys FS, path string, id Identity) bool {
 // used.
 func (l *Log) Made() bool { return l.made }
 
-// Identity returns the identity stored in the log's directory.
-func (l *Log) Identity() Identity { return l.id }
-
 // Members returns the latest membership in the log, in ascending order. The caller must not modify the slice.
 func (l *Log) Members() []wire.NodeID { return *l.members.Load() }
 

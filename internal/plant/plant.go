@@ -186,8 +186,7 @@ const (
 
 	// The random schedules and trace tests in engine/paxos find the following bugs.
 	IncarnationIgnored
-	LeaseWithoutDrift    // the simulator would need maximum clock drift and an election just as a lease ends
-	LeftOutBallotsReused // has no effect: preparing a forgotten ballot again is harmless
+	LeaseWithoutDrift // the simulator would need maximum clock drift and an election just as a lease ends
 	BackAtOnce
 	VoteNoPromise
 	PromiseOfEarlierLife

@@ -80,9 +80,9 @@ func (l *Loop) evict() {
 	if len(r.parked) > 0 {
 		needed = parkedNeedsMax
 	}
-	l.core.EvictBut(min(tail, allowed/3), max(reloaded, needed))
+	l.core.Evict(min(tail, allowed/3), max(reloaded, needed))
 	if _, applied := l.core.Memory(); applied > allowed { // the tail ends with a large slot
-		l.core.EvictBut(0, max(reloaded, needed))
+		l.core.Evict(0, max(reloaded, needed))
 	}
 }
 
