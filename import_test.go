@@ -36,7 +36,7 @@ var floors = []floor{
 	{"adminapi", in("internal", "adminapi", "offline")},
 	{"components", slices.Concat(
 		in("engine", "api", "paxos", "wal", "snapshot", "transport"),
-		in("engine/internal", "job", "lease", "pacing", "results"))},
+		in("engine/internal", "job", "lease", "memfs", "pacing", "results"))},
 	{"remedy", []string{"internal/remedy"}},
 	{"wire", []string{"wire", "batching"}},
 	{"base", in("internal", "aligned", "await", "budget", "child", "clock", "feature", "fileutil", "hidden", "machine",
@@ -60,7 +60,8 @@ func stagesOf(module string, units []unit) stages {
 	return stages{
 		in("engine/internal", "inspect"),
 		duties,
-		in("engine/internal", "admission", "duty"),
+		in("engine/internal", "duty"),
+		in("engine/internal", "admission"),
 		in("engine/internal", "replica", "datadir", "measure"),
 		in("engine/internal", "apply", "forward", "server"),
 		in("engine/internal", "commit", "request", "session", "snapshotter"),

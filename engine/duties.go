@@ -3,7 +3,6 @@ package engine
 import (
 	"cmp"
 
-	"github.com/paxbench/paxbench/engine/internal/checkup"
 	"github.com/paxbench/paxbench/engine/internal/duty"
 	"github.com/paxbench/paxbench/engine/internal/handover"
 	"github.com/paxbench/paxbench/engine/internal/headroom"
@@ -21,7 +20,7 @@ type duties struct {
 
 	addrs       *membership.AddressBook
 	certificate *duty.CertWatch
-	checkup     checkup.Checkup
+	checkup     duty.Checkup
 	cpu         duty.CPUWatch
 	headroom    *headroom.Watch
 	waiting     headroom.LogWait
@@ -112,7 +111,7 @@ func (n *Node) connectDuties() {
 // loadDuties creates the duties that need the data directory. A simulation has none of them.
 func (n *Node) loadDuties() {
 	n.scrubber = duty.NewScrubber(&n.view, n.c.settings())
-	n.checkup = checkup.Checkup{
+	n.checkup = duty.Checkup{
 		Node: &n.view, TCP: n.tcp, Admission: n.admission, Repairs: n.repairs, Budget: n.budget(),
 		StoreMemory: &n.storeMemory, Command: n.c.fromCommand(),
 	}

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/inspect"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -119,7 +119,7 @@ func newSteppedLeader(t *testing.T) *steppedLeader {
 	s := &steppedLeader{t: t, clock: 1, dials: map[wire.NodeID][]string{}}
 	d, err := newDriver(Config{
 		Node: 1, Cluster: 1, Members: map[wire.NodeID]string{1: "a:1", 2: "b:1", 3: "c:1"}, Dir: t.TempDir(),
-		Bootstrap: true, FS: vfs.NewMem(), SegmentBytes: 64 << 10, Transport: s, Seed: 1, Lease: orderLease,
+		Bootstrap: true, FS: memfs.New(), SegmentBytes: 64 << 10, Transport: s, Seed: 1, Lease: orderLease,
 		Tick: time.Millisecond, HeartbeatTicks: 1, ElectionTicks: 10, Window: 2,
 		NewStateMachine: func(wire.GroupID) StateMachine { return watchedQueries{fake.NewTally(1), s} },
 	}, Limits{}, inspect.DriverConfig{

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/inspect"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/internal/request"
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -66,7 +66,7 @@ func newSteppedCluster(t *testing.T, nodes, groups int, logBytesMax int64) *quie
 		d, err := newDriver(Config{
 			Node: id, Cluster: 77, Members: members, Groups: groups, Dir: t.TempDir(), Bootstrap: true,
 			NewStateMachine: fake.NewTally,
-			Transport:       directLink{c: c, from: id}, FS: vfs.NewMem(), SegmentBytes: 1 << 20,
+			Transport:       directLink{c: c, from: id}, FS: memfs.New(), SegmentBytes: 1 << 20,
 		}, Limits{}, inspect.DriverConfig{
 			Now: clock, Clock: clock, Salt: func() uint64 { return 1 }, Event: func(wire.GroupID, paxos.Event) {},
 			Core:   func(pc *paxos.Config) { pc.Seed, pc.LogBytesMax = uint64(id), logBytesMax },

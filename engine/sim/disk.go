@@ -12,19 +12,20 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/internal/numbering"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
-// disk is a node's simulated disk, which outlives the node's processes. The underlying vfs.Mem calls hook to inject
+// disk is a node's simulated disk, which outlives the node's processes. The underlying memfs.FS calls hook to inject
 // faults, and decides what survives a power loss. The engine accesses the disk through diskFS, which observes writes
 // and syncs so that the oracle need not trust the engine's view of what is durable.
 type disk struct {
 	w   *world
 	id  wire.NodeID
-	mem *vfs.Mem
+	mem *memfs.FS
 
 	root, wal, snap string // directory paths
 
@@ -107,7 +108,7 @@ func (d *durable) voted(s wire.Slot, b wire.Ballot, hash uint64) bool {
 func newDisk(w *world, id wire.NodeID) *disk {
 	root := fmt.Sprintf("/node-%d", id)
 	return &disk{
-		w: w, id: id, mem: vfs.NewMem(), root: root, wal: root + "/wal", snap: root + "/snap",
+		w: w, id: id, mem: memfs.New(), root: root, wal: root + "/wal", snap: root + "/snap",
 		dirty: map[string]bool{}, named: map[string]snapshotID{}, known: w.newDurable(),
 		seen: make([]sighting, wire.NodesMax),
 	}
@@ -139,7 +140,7 @@ var (
 
 	errQuota  = fmt.Errorf("%w (injected)", syscall.EDQUOT)
 	errFiles  = fmt.Errorf("%w (injected)", syscall.EMFILE)
-	errBroken = &vfs.PartialError{Bytes: 5000, Err: fmt.Errorf("%w (injected)", syscall.EINTR)}
+	errBroken = &memfs.PartialError{Bytes: 5000, Err: fmt.Errorf("%w (injected)", syscall.EINTR)}
 )
 
 // clearFaults cancels all disk faults that are armed but have not fired yet.
@@ -147,8 +148,8 @@ func (d *disk) clearFaults() {
 	d.armed, d.failSyncs, d.fullFor, d.filesFor, d.interrupts, d.failSnaps = 0, 0, 0, 0, 0, 0
 }
 
-// hook injects errors into file operations. vfs.Mem calls it for each operation.
-func (d *disk) hook(op vfs.Op) error {
+// hook injects errors into file operations. memfs.FS calls it for each operation.
+func (d *disk) hook(op memfs.Op) error {
 	if d.failSnaps+d.failSyncs+d.fullFor+d.interrupts == 0 {
 		return nil
 	}
@@ -201,7 +202,7 @@ type witnessed struct {
 // diskFS is the file system through which one process accesses its disk. Package wal uses it directly, and package
 // snapshot uses it through snapFS.
 type diskFS struct {
-	*vfs.Mem
+	*memfs.FS
 	d    *disk
 	dead bool // the process has exited, so all further operations fail
 	calm bool // disables injected EMFILE errors, for when the simulator itself reads the disk
@@ -212,7 +213,7 @@ func (f *diskFS) BootID() string { return fmt.Sprint(f.d.boots) }
 
 func (f *diskFS) check() error {
 	if f.dead {
-		return vfs.ErrCrashed
+		return memfs.ErrCrashed
 	}
 	return nil
 }
@@ -239,29 +240,29 @@ func (f *diskFS) MkdirAll(dir string) error {
 	if err := f.check(); err != nil {
 		return err
 	}
-	return f.Mem.MkdirAll(dir)
+	return f.FS.MkdirAll(dir)
 }
 
 func (f *diskFS) Create(name string) (vfs.File, error) {
-	return f.wrap("create", name, f.Mem.Create)
+	return f.wrap("create", name, f.FS.Create)
 }
 
 func (f *diskFS) Open(name string) (vfs.File, error) {
-	return f.wrap("open", name, f.Mem.Open)
+	return f.wrap("open", name, f.FS.Open)
 }
 
 func (f *diskFS) OpenRead(name string) (vfs.File, error) {
 	if err := f.descriptor("open", name); err != nil {
 		return nil, err
 	}
-	return f.Mem.OpenRead(name)
+	return f.FS.OpenRead(name)
 }
 
 func (f *diskFS) List(dir string) ([]string, error) {
 	if err := f.descriptor("open", dir); err != nil {
 		return nil, err
 	}
-	return f.Mem.List(dir)
+	return f.FS.List(dir)
 }
 
 func (f *diskFS) wrap(op, name string, open func(string) (vfs.File, error)) (vfs.File, error) {
@@ -279,7 +280,7 @@ func (f *diskFS) Rename(from, to string) error {
 	if err := f.check(); err != nil {
 		return err
 	}
-	if err := f.Mem.Rename(from, to); err != nil {
+	if err := f.FS.Rename(from, to); err != nil {
 		return err
 	}
 	if from == f.d.wal+"/identity" && !f.d.copied {
@@ -307,14 +308,14 @@ func (f *diskFS) Remove(name string) error {
 		return err
 	}
 	delete(f.d.dirty, filepath.Clean(name))
-	return f.Mem.Remove(name)
+	return f.FS.Remove(name)
 }
 
 func (f *diskFS) SyncDir(dir string) error {
 	if err := f.descriptor("open", dir); err != nil {
 		return err
 	}
-	if err := f.Mem.SyncDir(dir); err != nil {
+	if err := f.FS.SyncDir(dir); err != nil {
 		return err
 	}
 	if filepath.Clean(dir) == f.d.snap {
@@ -331,7 +332,7 @@ func (f *diskFS) Lock(name string) (io.Closer, error) {
 	if err := f.descriptor("open", name); err != nil {
 		return nil, err
 	}
-	return f.Mem.Lock(name)
+	return f.FS.Lock(name)
 }
 
 // diskFile wraps a file to observe which records are written and synced.

@@ -267,7 +267,7 @@ func (n *nemesis) startDuplicate(p *proc, foreign bool) {
 		must(vfs.ReplaceSmall(q.disk.mem, q.identityFile(), []byte(s)))
 	}
 	q.runID = 1 << 20 // higher than any run ID of p
-	q.fs = &diskFS{Mem: q.disk.mem, d: q.disk}
+	q.fs = &diskFS{FS: q.disk.mem, d: q.disk}
 	q.port = &port{p: q}
 	q.reps = q.newReplicas()
 	c := q.driverConfig()

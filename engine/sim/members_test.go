@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -81,7 +81,7 @@ func TestNewMemberCrashesWithoutValues(t *testing.T) {
 			continue
 		}
 		q.kill()
-		q.disk.mem.PowerLoss(vfs.LoseAll, 0)
+		q.disk.mem.PowerLoss(memfs.LoseAll, 0)
 		second(nil)
 		q.start(false)
 		if q.reps[0].d.Status().Voted {

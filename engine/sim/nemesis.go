@@ -9,6 +9,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/inspect"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
@@ -499,7 +500,7 @@ var noop = func() wire.Batch {
 // restarts on its real directory.
 func (n *nemesis) tryEmptyDir(p *proc) {
 	p.crash(false)
-	empty := vfs.NewMem()
+	empty := memfs.New()
 	must(empty.MkdirAll(p.disk.snap))
 	n.expectRefusal(p, empty, "an emptied directory",
 		func(err error) bool { return errors.Is(err, wal.ErrNotBootstrapped) })
@@ -616,7 +617,7 @@ func (n *nemesis) applyRecovered(p *proc, d inspect.Driver) {
 }
 
 // expectRefusal starts the node on another disk image and checks that it fails with the expected error.
-func (n *nemesis) expectRefusal(p *proc, image *vfs.Mem, what string, expected func(error) bool) {
+func (n *nemesis) expectRefusal(p *proc, image *memfs.FS, what string, expected func(error) bool) {
 	n.startOnImage(p, image, func(_ inspect.Driver, err error) {
 		if err == nil || !expected(err) {
 			n.w.fail("S15", p.id, 0, "did not refuse %s as expected; the start returned %v", what, err)
@@ -626,10 +627,10 @@ func (n *nemesis) expectRefusal(p *proc, image *vfs.Mem, what string, expected f
 
 // startOnImage briefly starts the node on another disk image and passes the result to fn. All frames that the node
 // sends are dropped.
-func (n *nemesis) startOnImage(p *proc, image *vfs.Mem, fn func(d inspect.Driver, err error)) {
+func (n *nemesis) startOnImage(p *proc, image *memfs.FS, fn func(d inspect.Driver, err error)) {
 	own, known := p.disk.mem, p.disk.known
 	p.disk.mem, p.disk.known, p.disk.copied = image, n.w.newDurable(), true
-	p.fs = &diskFS{Mem: image, d: p.disk, calm: true}
+	p.fs = &diskFS{FS: image, d: p.disk, calm: true}
 	p.port = &port{p: p, dead: true}
 	p.reps = p.newReplicas()
 	d, err := inspect.NewDriver(p.config(false), p.w.k.Limits, p.driverConfig())

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/internal/inspect"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -282,8 +282,8 @@ func (o *oracle) remember(d *disk, r *witnessed) {
 }
 
 // snapshotIn returns the slot of the newest intact snapshot in a disk image, or 0 if there is none.
-func (o *oracle) snapshotIn(image *vfs.Mem, d *disk) wire.Slot {
-	f, err := snapshot.Latest(snapFS{&diskFS{Mem: image, d: d, calm: true}}, d.snap, clusterID, o.g)
+func (o *oracle) snapshotIn(image *memfs.FS, d *disk) wire.Slot {
+	f, err := snapshot.Latest(snapFS{&diskFS{FS: image, d: d, calm: true}}, d.snap, clusterID, o.g)
 	if err != nil {
 		return 0
 	}

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 )
 
 // This file simulates power losses.
@@ -16,7 +16,7 @@ import (
 func (w *world) relaxed() bool { return w.k.Fsync.Mode != wal.Always }
 
 // powerLoss reboots the machine of a stopped node. A random part of the unsynced data survives.
-func (p *proc) powerLoss() { p.loseUnsynced(pick(p.w.rng, vfs.Losses()...), p.w.rng.Uint64()) }
+func (p *proc) powerLoss() { p.loseUnsynced(pick(p.w.rng, memfs.Losses()...), p.w.rng.Uint64()) }
 
 // tearWrite cuts the power of a running node so that only a part of its last write survives. The node restarts later.
 func (p *proc) tearWrite() {
@@ -25,17 +25,17 @@ func (p *proc) tearWrite() {
 	for range 8 { // most choices of sectors keep all of a short write, or nothing of it
 		seed = p.w.rng.Uint64()
 		image := p.disk.mem.Clone()
-		image.PowerLoss(vfs.KeepSectors, seed)
+		image.PowerLoss(memfs.KeepSectors, seed)
 		if p.hasUnfinishedWrite(image) {
 			break
 		}
 	}
-	p.loseUnsynced(vfs.KeepSectors, seed)
+	p.loseUnsynced(memfs.KeepSectors, seed)
 	p.restartLater()
 }
 
 // hasUnfinishedWrite reports whether the log in an image of p's disk ends in a partial write.
-func (p *proc) hasUnfinishedWrite(image *vfs.Mem) bool {
+func (p *proc) hasUnfinishedWrite(image *memfs.FS) bool {
 	report, err := wal.InspectFS(image, p.disk.wal, nil)
 	return err == nil && report.Verdict.Unfinished
 }
@@ -43,7 +43,7 @@ func (p *proc) hasUnfinishedWrite(image *vfs.Mem) bool {
 // loseUnsynced reboots the machine of a stopped node. With relaxed fsync, that loses acknowledged records. If the other
 // nodes could not restore them, nothing would be left to check, so the kernel has then written them all in time. The node
 // cannot know that, and must come back without an operator in both cases.
-func (p *proc) loseUnsynced(loss vfs.Loss, seed uint64) {
+func (p *proc) loseUnsynced(loss memfs.Loss, seed uint64) {
 	w, s := p.w, &p.lossState
 	p.disk.armed = 0
 	p.disk.boots++
@@ -62,7 +62,7 @@ func (p *proc) loseUnsynced(loss vfs.Loss, seed uint64) {
 	w.injected("power losses")
 	w.note(p.id, 0, "power loss", uint64(loss), 0, 0)
 	s.lostPower = true
-	s.garbled = s.garbled || loss == vfs.KeepGarbage
+	s.garbled = s.garbled || loss == memfs.KeepGarbage
 	p.disk.mem.PowerLoss(loss, seed)
 	if w.k.strict && p.hasUnfinishedWrite(p.disk.mem.Clone()) {
 		s.garbled = true
@@ -83,7 +83,7 @@ func (p *proc) loseUnsynced(loss vfs.Loss, seed uint64) {
 // noticesReboots reports whether the cluster's upgrade has come far enough for p to recover after a reboot.
 func (p *proc) noticesReboots() bool {
 	image := p.disk.mem.Clone()
-	image.PowerLoss(vfs.LoseAll, 0)
+	image.PowerLoss(memfs.LoseAll, 0)
 	stored, err := identity.ReadDescriptor(image, p.disk.root)
 	return err == nil && stored.Level == identity.Level
 }

@@ -9,11 +9,11 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/inspect"
 	"github.com/paxbench/paxbench/engine/internal/lease"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	loop "github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	levelOf "github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
@@ -198,7 +198,7 @@ func (p *proc) start(bootstrap bool) {
 	p.vouchByMistake()
 	p.reps = p.newReplicas()
 	p.disk.injected, p.disk.held = false, false
-	p.fs = &diskFS{Mem: p.disk.mem, d: p.disk}
+	p.fs = &diskFS{FS: p.disk.mem, d: p.disk}
 	p.port = &port{p: p}
 	if bootstrap {
 		must(p.disk.mem.MkdirAll(p.disk.snap))
@@ -315,7 +315,7 @@ func (p *proc) resume() { p.pausedUntil, p.stalledUntil, p.hungUntil, p.slow = 0
 func (p *proc) notStarted(err error) {
 	p.fs.dead, p.port.dead = true, true
 	switch {
-	case errors.Is(err, vfs.ErrCrashed):
+	case errors.Is(err, memfs.ErrCrashed):
 		p.w.counts["crashes while starting"]++
 		p.powerLoss()
 	case p.disk.injected || p.disk.held:
@@ -408,7 +408,7 @@ func (p *proc) schedule() bool {
 	if d == nil {
 		return false
 	}
-	if p.disk.armed > 0 && p.disk.mem.Ops() >= p.disk.armed || errors.Is(d.Err(), vfs.ErrCrashed) {
+	if p.disk.armed > 0 && p.disk.mem.Ops() >= p.disk.armed || errors.Is(d.Err(), memfs.ErrCrashed) {
 		p.w.injected("crashes inside a file operation")
 		p.w.note(p.id, 0, "crash in file op", uint64(p.disk.armed), 0, 0)
 		p.kill()
@@ -640,8 +640,8 @@ func (p *proc) stop() {
 	p.runID++
 	p.d, p.handler = nil, nil
 	p.announceExit()
-	injected := p.disk.injected         // a background sync may have failed unnoticed
-	if errors.Is(err, vfs.ErrCrashed) { // a store's last commit can arm a crash
+	injected := p.disk.injected           // a background sync may have failed unnoticed
+	if errors.Is(err, memfs.ErrCrashed) { // a store's last commit can arm a crash
 		p.powerLoss()
 		return
 	}
@@ -667,7 +667,7 @@ func (p *proc) discard() {
 func (p *proc) checkRecovered() {
 	d := p.disk
 	image := d.mem.Clone()
-	image.PowerLoss(vfs.LoseAll, 0)
+	image.PowerLoss(memfs.LoseAll, 0)
 	was := d.known
 	d.known = p.w.newDurable()
 	for i, o := range p.w.oracles {

@@ -123,7 +123,7 @@ func (w *world) planRecovery(d *disk, survivors []*proc, backup, jumps bool, mem
 				on = p.disk
 			}
 		}
-		return &diskFS{Mem: on.mem, d: on, calm: true}
+		return &diskFS{FS: on.mem, d: on, calm: true}
 	}
 	sys := datadir.System{
 		Files:  func(dir string) (wal.FS, snapshot.FS) { return files(dir), snapFS{files(dir)} },

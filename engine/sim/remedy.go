@@ -29,7 +29,7 @@ func (p *proc) refused(err error) {
 		return
 	}
 	p.disk.mem.Reboot()
-	p.fs = &diskFS{Mem: p.disk.mem, d: p.disk, calm: true}
+	p.fs = &diskFS{FS: p.disk.mem, d: p.disk, calm: true}
 	c := p.config(false)
 	flags := remedy.Flags{Peers: len(c.Members), Unattended: c.Unattended && !c.Rejoin, Join: c.Join,
 		AcceptTornTail: c.AcceptTornTail, FixedMembers: p.w.k.fixesMembers()}

@@ -190,7 +190,7 @@ func TestLostLogHidesNewVoters(t *testing.T) {
 	p.crash(false)
 	p.empty(false)
 	p.markDataLoss()
-	p.fs = &diskFS{Mem: p.disk.mem, d: p.disk, calm: true}
+	p.fs = &diskFS{FS: p.disk.mem, d: p.disk, calm: true}
 	if s := engine.Examine(p.config(false)); len(s.Members) != 1 || len(o.newest().Members) != 3 {
 		t.Fatalf("the directory shows %v, and the members are %v", s.Members, o.newest())
 	}

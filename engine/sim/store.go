@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/internal/numbering"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
@@ -164,13 +165,13 @@ func (p *proc) wipeStores() {
 }
 
 // storeIn returns the slot that group g's store in a disk image can be started from, or 0 if there is none.
-func (d *disk) storeIn(image *vfs.Mem, g wire.GroupID) wire.Slot {
+func (d *disk) storeIn(image *memfs.FS, g wire.GroupID) wire.Slot {
 	mark, state, _ := readStore(image, filepath.Join(d.storeDir(g), storeFile))
 	if mark == "" || state == wrecked {
 		return 0
 	}
 	m := snapshotter.ParseMark(mark)
-	files := snapFS{&diskFS{Mem: image, d: d, calm: true}}
+	files := snapFS{&diskFS{FS: image, d: d, calm: true}}
 	if _, own, _ := snapshotter.ReadCheckpoint(files, d.snap, d.id, g, m.Slot); own != m {
 		return 0
 	}

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/kv"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/remedy"
@@ -137,7 +138,7 @@ func (e *entry) detail() string {
 	case "damaged frame":
 		return fmt.Sprintf("from node %d, %d bytes", e.a, e.b)
 	case "power loss":
-		return fmt.Sprintf("unsynced data that survives: %v", vfs.Loss(e.a))
+		return fmt.Sprintf("unsynced data that survives: %v", memfs.Loss(e.a))
 	case "change":
 		return strings.TrimPrefix(unless(e.a, " add node %v", e.a)+unless(e.b, " remove node %v", e.b), " ")
 	case "members chosen":

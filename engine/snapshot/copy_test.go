@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -328,7 +328,7 @@ func TestReceivedWithoutDescriptors(t *testing.T) {
 	total := uint64(len(original))
 	r := receiver(fs, "d")
 	mustChunk(t, r, testMeta.Slot, original, 0, len(original)-10)
-	none := func(op vfs.Op) error {
+	none := func(op memfs.Op) error {
 		if slices.Contains([]string{"open", "openread", "create", "syncdir", "list"}, op.Kind) {
 			return syscall.EMFILE
 		}
@@ -351,7 +351,7 @@ func TestReceivedWithoutDescriptors(t *testing.T) {
 		t.Errorf("the body of %d bytes: %d, %v", len(body), len(p), err)
 	}
 	fs.SetHook(nil)
-	fs.PowerLoss(vfs.LoseAll, 0)
+	fs.PowerLoss(memfs.LoseAll, 0)
 	if f, err := Latest(fs, "d", testMeta.Cluster, testMeta.Group); err != nil || f.Meta != testMeta {
 		t.Errorf("after a power loss: %+v, %v", f, err)
 	}
@@ -365,7 +365,7 @@ func TestLatestWithoutDescriptors(t *testing.T) {
 	newer.Slot++
 	mustWrite(t, fs, "d", testMeta, nil)
 	path := mustWrite(t, fs, "d", newer, nil)
-	fs.SetHook(func(op vfs.Op) error {
+	fs.SetHook(func(op memfs.Op) error {
 		if op.Name == path {
 			return syscall.EMFILE
 		}

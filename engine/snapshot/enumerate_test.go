@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
@@ -176,7 +177,7 @@ func (l *scenario) survive(all *table, row, what string, fs memFS) {
 		return
 	}
 	lost := memFS{fs.Clone()}
-	lost.PowerLoss(vfs.LoseAll, 0)
+	lost.PowerLoss(memfs.LoseAll, 0)
 	if f, err := latest(lost); err != nil || f.Meta.Slot != found || len(f.Refused) > 0 {
 		all.fail("%s: %s: power lost after a start from slot %d: %+v, %v", row, what, found, f, err)
 	}
@@ -191,7 +192,7 @@ func (l *scenario) survive(all *table, row, what string, fs memFS) {
 		all.fail("%s: %s: using it after the start: %v", row, what, err)
 		return
 	}
-	fs.PowerLoss(vfs.LoseAll, 0)
+	fs.PowerLoss(memfs.LoseAll, 0)
 	if f, err := latest(fs); err != nil || f.Meta.Slot != on.acked || len(f.Refused) > 0 {
 		all.fail("%s: %s: used again and power lost: %+v, %v; slot %d was acknowledged", row, what, f, err, on.acked)
 	}
@@ -212,7 +213,7 @@ func enumerateCrashes(t testing.TB, all *table) {
 		l := newScenario(t)
 		l.fs.CrashAt(at)
 		err := l.play()
-		for _, loss := range vfs.Losses() {
+		for _, loss := range memfs.Losses() {
 			for seed := range uint64(3) {
 				after := memFS{l.fs.Clone()}
 				after.PowerLoss(loss, uint64(at)<<8|seed)
@@ -227,7 +228,7 @@ func enumerateCrashes(t testing.TB, all *table) {
 			}
 			return
 		}
-		if !errors.Is(err, vfs.ErrCrashed) {
+		if !errors.Is(err, memfs.ErrCrashed) {
 			t.Fatalf("crash at operation %d: %v", at, err)
 		}
 	}
@@ -252,7 +253,7 @@ func enumerateFailures(t testing.TB, all *table) {
 		{"EIO", []string{"writev", "create", "rename", "remove"}, syscall.EIO},
 		{"EIO in one sync", []string{"sync", "syncdir"}, syscall.EIO},
 		{"ENOSPC", []string{"writev", "create", "rename", "syncdir"}, syscall.ENOSPC},
-		{"short write", []string{"writev"}, &vfs.PartialError{Bytes: 30, Err: syscall.ENOSPC}},
+		{"short write", []string{"writev"}, &memfs.PartialError{Bytes: 30, Err: syscall.ENOSPC}},
 		{"EDQUOT", []string{"writev", "create", "rename"}, syscall.EDQUOT},
 		{"EMFILE", []string{"create", "open", "openread", "list", "syncdir"}, syscall.EMFILE},
 		{"EIO in a read", []string{"readat", "list"}, syscall.EIO},
@@ -261,7 +262,7 @@ func enumerateFailures(t testing.TB, all *table) {
 		kind := ""
 		for _, f := range failures {
 			l, n, failed := newScenario(t), 0, false
-			l.fs.SetHook(func(op vfs.Op) error {
+			l.fs.SetHook(func(op memfs.Op) error {
 				if n++; n-1 != at {
 					return nil
 				}
@@ -275,11 +276,11 @@ func enumerateFailures(t testing.TB, all *table) {
 			if !failed {
 				continue
 			}
-			var part *vfs.PartialError
+			var part *memfs.PartialError
 			if cause := f.err; err != nil && !errors.Is(err, cause) && !errors.As(err, &part) {
 				all.fail("%s: operation %d, %s: the scenario ended with %v", f.name, at, kind, err)
 			}
-			for i, loss := range []vfs.Loss{vfs.LoseAll, vfs.LoseNone, vfs.KeepGarbage} {
+			for i, loss := range []memfs.Loss{memfs.LoseAll, memfs.LoseNone, memfs.KeepGarbage} {
 				after := memFS{l.fs.Clone()}
 				after.PowerLoss(loss, uint64(at*3+i))
 				l.survive(all, f.name+", then power loss", fmt.Sprintf("operation %d, %s, %v", at, kind, loss), after)
@@ -310,13 +311,13 @@ func TestEnumerateRot(t *testing.T) {
 }
 
 func enumerateRot(t testing.TB, all *table, m memFS, path string, two bool) {
-	original, err := vfs.ReadFile(m.Mem, path)
+	original, err := vfs.ReadFile(m.FS, path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	try := func(row, what string, do func(m *vfs.Mem)) {
+	try := func(row, what string, do func(m *memfs.FS)) {
 		c := memFS{m.Clone()}
-		do(c.Mem)
+		do(c.FS)
 		f, err := latest(c)
 		var some *AllRefusedError
 		switch {
@@ -333,10 +334,10 @@ func enumerateRot(t testing.TB, all *table, m memFS, path string, two bool) {
 		if p = append(p, make([]byte, vfs.SectorSize)...)[:vfs.SectorSize]; bytes.Equal(p, m.Sector(path, s)) {
 			return
 		}
-		try(row, fmt.Sprintf("sector %d", s), func(m *vfs.Mem) { m.SetSector(path, s, p) })
+		try(row, fmt.Sprintf("sector %d", s), func(m *memfs.FS) { m.SetSector(path, s, p) })
 	}
 	for i := range len(original) * 8 {
-		try("bit flip", fmt.Sprint(i), func(m *vfs.Mem) {
+		try("bit flip", fmt.Sprint(i), func(m *memfs.FS) {
 			m.Corrupt(path, func(p []byte) []byte { p[i/8] ^= 1 << (i % 8); return p })
 		})
 	}
@@ -345,16 +346,16 @@ func enumerateRot(t testing.TB, all *table, m memFS, path string, two bool) {
 		for from := range int64(len(original)) / vfs.SectorSize {
 			set("a sector overwritten by another", s, m.Sector(path, from))
 		}
-		try("a sector unreadable", fmt.Sprint(s), func(m *vfs.Mem) { m.Unreadable(path, s) })
+		try("a sector unreadable", fmt.Sprint(s), func(m *memfs.FS) { m.Unreadable(path, s) })
 	}
 	for n := range len(original) {
 		try("cut at every byte", fmt.Sprint(n),
-			func(m *vfs.Mem) { m.Corrupt(path, func(p []byte) []byte { return p[:n] }) })
+			func(m *memfs.FS) { m.Corrupt(path, func(p []byte) []byte { return p[:n] }) })
 	}
 	for _, other := range []Meta{metaOf(44), {Cluster: testMeta.Cluster + 1, Group: testMeta.Group, Slot: 43},
 		{Cluster: testMeta.Cluster, Group: 9, Slot: 43}} {
 		_, p := source(t, other, bodyOf(43))
-		try("replaced by another snapshot", fmt.Sprintf("%+v", other), func(m *vfs.Mem) { m.WriteFile(path, p) })
+		try("replaced by another snapshot", fmt.Sprintf("%+v", other), func(m *memfs.FS) { m.WriteFile(path, p) })
 	}
 	if left := (memFS{m.Clone()}); two {
 		// If the newest file is missing, Latest returns the older one. The engine detects any gap to the log.

@@ -4,15 +4,16 @@ import (
 	"errors"
 	"io/fs"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 )
 
-// memFS adapts vfs.Mem, the in-memory file system with simulated crashes, to this package's FS interface. It has one
+// memFS adapts memfs.FS, the in-memory file system with simulated crashes, to this package's FS interface. It has one
 // directory, "d".
-type memFS struct{ *vfs.Mem }
+type memFS struct{ *memfs.FS }
 
 func newMemFS() memFS {
-	m := vfs.NewMem()
+	m := memfs.New()
 	if err := m.MkdirAll("d"); err != nil {
 		panic("BUG: " + err.Error())
 	}
@@ -37,10 +38,10 @@ func handle(f vfs.File, err error) (FileHandle, error) {
 }
 
 func (m memFS) Create(name string) (FileHandle, error) {
-	f, err := m.Mem.Create(name)
+	f, err := m.FS.Create(name)
 	if errors.Is(err, fs.ErrExist) {
 		if err = m.Remove(name); err == nil {
-			f, err = m.Mem.Create(name)
+			f, err = m.FS.Create(name)
 		}
 	}
 	return handle(f, err)
@@ -49,7 +50,7 @@ func (m memFS) Create(name string) (FileHandle, error) {
 func (m memFS) Open(name string) (FileHandle, error) { return handle(m.OpenRead(name)) }
 
 func (m memFS) OpenPart(name string) (FileHandle, error) {
-	f, err := m.Mem.Open(name)
+	f, err := m.FS.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return m.Create(name)
 	}

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -252,7 +252,7 @@ func TestWriteReportsEveryFailure(t *testing.T) {
 	boom := errors.New("boom")
 	for _, op := range []string{"create", "writev", "sync", "rename", "syncdir"} {
 		fs := newMemFS()
-		fs.SetHook(func(o vfs.Op) error {
+		fs.SetHook(func(o memfs.Op) error {
 			if o.Kind == op {
 				return boom
 			}
@@ -318,13 +318,13 @@ func TestNamesParseBack(t *testing.T) {
 func TestCleanMakesDurableWhatLatestFound(t *testing.T) {
 	fs := newMemFS()
 	mustWrite(t, fs, "d", metaOf(1), bodyOf(1))
-	fs.SetHook(func(op vfs.Op) error {
+	fs.SetHook(func(op memfs.Op) error {
 		if op.Kind == "syncdir" || op.Kind == "remove" { // a crashed process cannot clean up
-			return vfs.ErrCrashed
+			return memfs.ErrCrashed
 		}
 		return nil
 	})
-	if _, _, err := Write(fs, "d", metaOf(2), writeBody(bodyOf(2))); !errors.Is(err, vfs.ErrCrashed) {
+	if _, _, err := Write(fs, "d", metaOf(2), writeBody(bodyOf(2))); !errors.Is(err, memfs.ErrCrashed) {
 		t.Fatal(err)
 	}
 	fs.Reboot()
@@ -334,7 +334,7 @@ func TestCleanMakesDurableWhatLatestFound(t *testing.T) {
 	if err := Clean(fs, "d", testMeta.Group, 2); err != nil {
 		t.Fatal(err)
 	}
-	fs.PowerLoss(vfs.LoseAll, 0)
+	fs.PowerLoss(memfs.LoseAll, 0)
 	if f, err := latest(fs); err != nil || f.Meta.Slot != 2 {
 		t.Fatalf("after the power loss: %+v, %v", f, err)
 	}
@@ -351,7 +351,7 @@ func TestPartOfAFailedSyncIsNotKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	boom := errors.New("boom")
-	fs.SetHook(func(op vfs.Op) error {
+	fs.SetHook(func(op memfs.Op) error {
 		if op.Kind == "sync" {
 			return boom
 		}

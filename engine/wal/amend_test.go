@@ -5,13 +5,14 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 )
 
 // TestAmend checks that a log's protocol can be corrected only until its first vote, and never while a node runs on it.
 // It also checks that the protocol is compared even if Config.Members is nil.
 func TestAmend(t *testing.T) {
-	c := memConfig(vfs.NewMem())
+	c := memConfig(memfs.New())
 	l := bootstrapped(t, c)
 	other := c
 	other.Protocol = "fast"
@@ -43,7 +44,7 @@ func TestAmend(t *testing.T) {
 // log, while the current build still reads the original one.
 func TestRefuseOlderBuilds(t *testing.T) {
 	for _, protocol := range []string{"", "fast"} {
-		c := memConfig(vfs.NewMem())
+		c := memConfig(memfs.New())
 		c.Protocol = protocol
 		bootstrapped(t, c).Close()
 		if RefusesOlderBuilds(c.FS, c.Dir) {

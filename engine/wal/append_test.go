@@ -8,14 +8,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // TestOneGroupPerSync checks that at most one commit group is unsynced, even after several Appends. Otherwise a crash could
 // keep a later one and lose an earlier one, and replay could no longer tell a torn write from lost acknowledged records.
 func TestOneGroupPerSync(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	l := bootstrapped(t, memConfig(m))
 	appendVotes(t, l, 100, 1)
 	appendVotes(t, l, 300, 2, 3)
@@ -44,7 +44,7 @@ func TestOneGroupPerSync(t *testing.T) {
 
 // TestLSN checks that every record gets an LSN, that Sync returns the last one, and that a restart preserves it.
 func TestLSN(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	l := bootstrapped(t, memConfig(m))
 	last := wire.LSN(1) // a new log starts with one membership record
 	for range 40 {
@@ -74,7 +74,7 @@ func TestLSN(t *testing.T) {
 // TestLargeRecords checks that the log accepts a record larger than a segment, and an Append that spans several
 // segments. It also checks that oversized segments are removed instead of being kept as spares.
 func TestLargeRecords(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	l := bootstrapped(t, memConfig(m))
 	appendVotes(t, l, 100, 1)
 	appendVotes(t, l, 3*segmentBytesMin, 2)
@@ -103,12 +103,12 @@ func TestLargeRecords(t *testing.T) {
 func TestErrorsAreFinal(t *testing.T) {
 	for _, kind := range []string{"writev", "datasync", "create", "preallocate", "sync", "rename", "syncdir"} {
 		t.Run(kind, func(t *testing.T) {
-			m := vfs.NewMem()
+			m := memfs.New()
 			l := bootstrapped(t, memConfig(m))
 			appendVotes(t, l, 100, 1)
 			mustSync(t, l)
 			failed, touched := false, 0
-			m.SetHook(func(op vfs.Op) error {
+			m.SetHook(func(op memfs.Op) error {
 				if failed {
 					touched++
 				} else if op.Kind == kind {
@@ -152,12 +152,12 @@ func TestErrorsAreFinal(t *testing.T) {
 // clean, so the new process can read them, but a sync alone would not write them. Replay must rewrite them, or a power
 // loss would lose records that were already replayed.
 func TestFailedSyncThenRestart(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	l := bootstrapped(t, memConfig(m))
 	appendVotes(t, l, 100, 1)
 	mustSync(t, l)
 	appendVotes(t, l, 100, 2)
-	m.SetHook(func(op vfs.Op) error {
+	m.SetHook(func(op memfs.Op) error {
 		if op.Kind == "datasync" {
 			return syscall.EIO
 		}
@@ -171,7 +171,7 @@ func TestFailedSyncThenRestart(t *testing.T) {
 	if err != nil || len(r.votes) != 2 {
 		t.Fatalf("restart: %+v, %v", r, err)
 	}
-	m.PowerLoss(vfs.LoseAll, 0)
+	m.PowerLoss(memfs.LoseAll, 0)
 	_, r, err = openReplay(memConfig(m))
 	if err != nil || len(r.votes) != 2 {
 		t.Errorf("power loss after the restart: %+v, %v", r, err)
@@ -181,7 +181,7 @@ func TestFailedSyncThenRestart(t *testing.T) {
 // TestIntervalSyncs checks that the Interval policy makes records durable in the background, and that a background sync
 // error reaches the caller. Otherwise the node would keep acknowledging records that never reach the disk.
 func TestIntervalSyncs(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	c.Policy, c.Foreground = Policy{Mode: Interval, Every: time.Millisecond}, false
 	synced := make(chan int64, 1000)
@@ -199,11 +199,11 @@ func TestIntervalSyncs(t *testing.T) {
 	}
 	waitSync()
 	after := m.Clone()
-	after.PowerLoss(vfs.LoseAll, 0)
+	after.PowerLoss(memfs.LoseAll, 0)
 	if _, r, err := openReplay(memConfig(after)); err != nil || len(r.votes) != 1 {
 		t.Errorf("replayed %+v, %v", r, err)
 	}
-	m.SetHook(func(op vfs.Op) error {
+	m.SetHook(func(op memfs.Op) error {
 		if op.Kind == "datasync" {
 			return syscall.EIO
 		}
@@ -223,7 +223,7 @@ func TestIntervalSyncs(t *testing.T) {
 // Otherwise the next header in the log would state that the record is durable. If a crash then lost the record, replay
 // would report corruption instead of an incomplete write.
 func TestSyncCoversWhatWasWrittenBefore(t *testing.T) {
-	c := memConfig(vfs.NewMem())
+	c := memConfig(memfs.New())
 	c.Policy = Policy{Mode: Interval, Every: time.Hour}
 	var during func()
 	c.OnSync = func(int64) { during() }
@@ -244,7 +244,7 @@ func TestSyncCoversWhatWasWrittenBefore(t *testing.T) {
 
 // TestPolicyNeverDoesNotSync checks that under the Never policy, Sync does not sync but Close does.
 func TestPolicyNeverDoesNotSync(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	c.Policy = Policy{Mode: Never}
 	l := bootstrapped(t, c)
@@ -257,7 +257,7 @@ func TestPolicyNeverDoesNotSync(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	m.PowerLoss(vfs.LoseAll, 0)
+	m.PowerLoss(memfs.LoseAll, 0)
 	if _, r, err := openReplay(memConfig(m)); err != nil || len(r.votes) != 1 {
 		t.Errorf("replayed %+v, %v", r, err)
 	}
@@ -303,7 +303,7 @@ func TestBadRecordsPanic(t *testing.T) {
 		"group": func(r *wire.Record) { r.Group = 2 },
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := bootstrapped(t, memConfig(vfs.NewMem()))
+			l := bootstrapped(t, memConfig(memfs.New()))
 			defer l.Close()
 			defer func() {
 				if recover() == nil {
@@ -321,7 +321,7 @@ func TestBadRecordsPanic(t *testing.T) {
 // replay. A missing release would leak a frame for every segment.
 func TestFramesAreReturned(t *testing.T) {
 	before := wire.Outstanding()
-	m := vfs.NewMem()
+	m := memfs.New()
 	l := bootstrapped(t, memConfig(m))
 	slot := fill(t, l, 1, 1, 5)
 	if err := l.Trim(1, slot/2); err != nil {
@@ -346,12 +346,12 @@ func TestFramesAreReturned(t *testing.T) {
 // their throughput.
 func TestZerosAhead(t *testing.T) {
 	for _, c := range []struct{ size, withZeros int }{{16, 1}, {largeWrite, 0}} {
-		m := vfs.NewMem()
+		m := memfs.New()
 		config := memConfig(m)
 		config.SegmentBytes, config.FirstBytes = 4<<20, 4<<20
 		l := bootstrapped(t, config)
 		withZeros := 0
-		m.SetHook(func(op vfs.Op) error {
+		m.SetHook(func(op memfs.Op) error {
 			if op.Kind == "writev" && op.Len > int64(c.size+2*pageSize) {
 				withZeros++
 			}

@@ -14,18 +14,19 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // editSegment changes the content of segment id in place.
-func editSegment(m *vfs.Mem, id uint64, change func(p []byte)) {
+func editSegment(m *memfs.FS, id uint64, change func(p []byte)) {
 	m.Corrupt(segmentFile(id), func(p []byte) []byte { change(p); return p })
 }
 
 // failTimes makes the next n operations of the given kind fail with err.
-func failTimes(m *vfs.Mem, kind string, n int, err error) {
-	m.SetHook(func(op vfs.Op) error {
+func failTimes(m *memfs.FS, kind string, n int, err error) {
+	m.SetHook(func(op memfs.Op) error {
 		if op.Kind != kind || n == 0 {
 			return nil
 		}
@@ -56,7 +57,7 @@ func TestAmendLimits(t *testing.T) {
 		chosen  wire.Slot
 		allowed bool
 	}{{testCluster, 1, 0, true}, {testCluster, 1, 5, false}, {testCluster, 2, 0, false}, {testCluster + 1, 1, 0, false}} {
-		c := memConfig(vfs.NewMem())
+		c := memConfig(memfs.New())
 		l := bootstrapped(t, c)
 		noError(t, appendRecord(l, wire.PromiseRecord(testCluster, 1, 1, wire.NewBallot(1, 2), test.chosen, nil)), l.Close())
 		c.Cluster, c.Node, c.Protocol = test.cluster, test.node, "fast"
@@ -70,7 +71,7 @@ func TestAmendLimits(t *testing.T) {
 // version, which Rejoin would refuse to replace.
 func TestDamagedIdentityStaysDamaged(t *testing.T) {
 	for _, edit := range [][2]string{{"node 1", "node 3"}, {"paxbench", "qaxbench"}} {
-		m := vfs.NewMem()
+		m := memfs.New()
 		smallLog(t, memConfig(m), 0, 0)
 		m.Corrupt(filepath.Join(testDir, identityName), func(p []byte) []byte {
 			return bytes.Replace(p, []byte(edit[0]), []byte(edit[1]), 1)
@@ -89,7 +90,7 @@ func TestConfigLimits(t *testing.T) {
 		"a long protocol":         func(c *Config) { c.Protocol = strings.Repeat("a", 5000) },
 		"huge segments":           func(c *Config) { c.SegmentBytes = SegmentBytesMax + 1 },
 	} {
-		c := memConfig(vfs.NewMem())
+		c := memConfig(memfs.New())
 		c.Bootstrap = true
 		change(&c)
 		if _, err := Open(c); err == nil {
@@ -121,7 +122,7 @@ func TestBootstrapSeesEverySignOfUse(t *testing.T) {
 		{"a later end marker", 5000, func(p, empty []byte) { copy(p[:pageSize], empty) }, nil},
 		{"a spare", 100, func(_, _ []byte) {}, []string{identityName, segmentName(1)}},
 	} {
-		m := vfs.NewMem()
+		m := memfs.New()
 		c := memConfig(m)
 		l := bootstrapped(t, c)
 		empty, err := vfs.ReadFile(m, segmentFile(1))
@@ -141,7 +142,7 @@ func TestBootstrapSeesEverySignOfUse(t *testing.T) {
 
 // TestForeignNamesAreIgnored checks that a file whose name resembles a segment's is not replayed or removed as one.
 func TestForeignNamesAreIgnored(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	smallLog(t, c, 100, 1)
 	for _, name := range []string{"0000000000000009", "9.wal", "000000000000000A.wal", "000000000000000g.wal"} {
@@ -156,14 +157,14 @@ func TestForeignNamesAreIgnored(t *testing.T) {
 // TestTrimIsDurableFirst trims under the policy Never. If a segment were freed before its trim record is durable, or
 // took the only copy of the incarnations with it, a power loss would lose them.
 func TestTrimIsDurableFirst(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	c.Policy = Policy{Mode: Never}
 	l := bootstrapped(t, c)
 	known := wire.AppendIncarnation(nil, wire.Incarnation{Node: 2, Number: 1})
 	noError(t, appendRecord(l, wire.PromiseRecord(testCluster, 2, 1, 0, 0, known)))
 	noError(t, l.Trim(1, fill(t, l, 1, 1, 2)))
-	m.PowerLoss(vfs.LoseAll, 0)
+	m.PowerLoss(memfs.LoseAll, 0)
 	found := false
 	rep, err := InspectFS(m, testDir, func(e *Entry) error {
 		found = found || bytes.Equal(e.Record.Incarnations, known)
@@ -188,7 +189,7 @@ func TestCutNoteEndsWithTheNextWrite(t *testing.T) {
 		m.SetHook(nil)
 		appendVotes(t, l, 2000, 2)
 		mustSync(t, l)
-		m.PowerLoss(vfs.LoseAll, 0)
+		m.PowerLoss(memfs.LoseAll, 0)
 		flipLast(t, c)
 		if rep, err := InspectFS(m, testDir, nil); err != nil || !rep.Verdict.Torn {
 			t.Errorf("restart %v: %v, %v", restart, rep.Verdict, err)
@@ -212,10 +213,10 @@ func TestOnlyItsOwnNoteExcusesATail(t *testing.T) {
 // TestCutHeaderLeavesNothing fills the disk just before a header that is written last. The failed write must not come
 // back, and its end marker must not make the log look torn later.
 func TestCutHeaderLeavesNothing(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	l := bootstrapped(t, c)
-	m.SetHook(func(op vfs.Op) error {
+	m.SetHook(func(op memfs.Op) error {
 		if op.Kind == "writev" && op.Len == sectorSize {
 			return syscall.ENOSPC
 		}
@@ -244,7 +245,7 @@ func TestRotationErrors(t *testing.T) {
 		{"rename", 1, fs.ErrNotExist, true},
 		{"rename", 2, syscall.ENOSPC, false},
 	} {
-		m := vfs.NewMem()
+		m := memfs.New()
 		l := bootstrapped(t, memConfig(m))
 		failTimes(m, test.kind, test.times, test.err)
 		for range test.times {
@@ -256,7 +257,7 @@ func TestRotationErrors(t *testing.T) {
 		if !test.fatal {
 			appendVotes(t, l, 20_000, 1)
 			mustSync(t, l)
-			m.PowerLoss(vfs.LoseAll, 0)
+			m.PowerLoss(memfs.LoseAll, 0)
 			if _, slots := reopenClean(t, memConfig(m)); len(slots) != 1 {
 				t.Errorf("%+v: replayed slots %v", test, slots)
 			}
@@ -267,7 +268,7 @@ func TestRotationErrors(t *testing.T) {
 // TestReplayNeverRetriesASync checks that a sync that reports a full disk fails Replay. A second sync could succeed
 // without the data.
 func TestReplayNeverRetriesASync(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	smallLog(t, memConfig(m), 100, 1)
 	failTimes(m, "datasync", 1, syscall.ENOSPC)
 	if _, _, err := openReplay(memConfig(m)); !errors.Is(err, syscall.ENOSPC) {
@@ -277,7 +278,7 @@ func TestReplayNeverRetriesASync(t *testing.T) {
 
 // TestTableNeverOverwritesRecords seals a segment that an older build has filled beyond the start of the sector table.
 func TestTableNeverOverwritesRecords(t *testing.T) {
-	c := memConfig(vfs.NewMem())
+	c := memConfig(memfs.New())
 	l := bootstrapped(t, c)
 	l.active.size += pageSize // an older build leaves no space for the table
 	appendVotes(t, l, 9000, 1)
@@ -327,7 +328,7 @@ func TestInvalidGroupHeaders(t *testing.T) {
 		"no records":            func(h *groupHeader, seed uint32) { h.Count, h.Length, h.Body = 0, 0, seed },
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := vfs.NewMem()
+			m := memfs.New()
 			l := bootstrapped(t, memConfig(m))
 			at, seed := l.active.pos, l.active.seed
 			appendVotes(t, l, 100, 1)
@@ -347,7 +348,7 @@ func TestInvalidGroupHeaders(t *testing.T) {
 // TestLostHeaderBeforeAnotherGroup loses a header that was written last, and part of its records. A later commit group
 // shows that the write had returned, so the log must not end cleanly there.
 func TestLostHeaderBeforeAnotherGroup(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	c.Policy = Policy{Mode: Never}
 	l := bootstrapped(t, c)
@@ -418,7 +419,7 @@ func TestAnySuspectFileCounts(t *testing.T) {
 		suspectMark{}.encode(),
 		bytes.Replace(suspectMark{why: "why"}.encode(), []byte("suspect "), []byte("suspect 9"), 1),
 	} {
-		m := vfs.NewMem()
+		m := memfs.New()
 		smallLog(t, memConfig(m), 100, 1)
 		m.WriteFile(filepath.Join(testDir, suspectName), content)
 		l, _, err := openReplay(memConfig(m))
@@ -436,7 +437,7 @@ func TestAnySuspectFileCounts(t *testing.T) {
 // table, would make Replay misjudge the next torn tail.
 func TestLargeTornTailIsErased(t *testing.T) {
 	const size = 2 * aheadMax
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	c.SegmentBytes, c.FirstBytes = size, size
 	l := bootstrapped(t, c)
@@ -455,7 +456,7 @@ func TestLargeTornTailIsErased(t *testing.T) {
 // records, or name the file that it cannot repair, and never panic.
 func TestRepairRareDamage(t *testing.T) {
 	const members = segmentHeaderSize + groupHeaderSize // the offset of a segment's first record
-	intact := vfs.NewMem()
+	intact := memfs.New()
 	l := bootstrapped(t, memConfig(intact))
 	slot := fill(t, l, 1, 1, 2)
 	fill(t, l, 1, slot, 4)
@@ -471,32 +472,32 @@ func TestRepairRareDamage(t *testing.T) {
 		intact.WriteFile(filepath.Join("/peer", spareName(id)), files[id]) // the peer has trimmed these votes
 	}
 	last := func(id uint64) int64 { return groups[id][len(groups[id])-1] }
-	flip := func(m *vfs.Mem, id uint64, at int64) { editSegment(m, id, func(p []byte) { p[at] ^= 0x40 }) }
+	flip := func(m *memfs.FS, id uint64, at int64) { editSegment(m, id, func(p []byte) { p[at] ^= 0x40 }) }
 	for _, test := range []struct {
 		name    string
 		refused uint64 // the segment that cannot be repaired, or 0
-		damage  func(m *vfs.Mem)
+		damage  func(m *memfs.FS)
 	}{
-		{"the oldest segment's header", 0, func(m *vfs.Mem) { flip(m, 2, 48) }},
-		{"the CRC of the previous seal", 0, func(m *vfs.Mem) { flip(m, 3, 72) }},
-		{"another segment's header", 0, func(m *vfs.Mem) {
+		{"the oldest segment's header", 0, func(m *memfs.FS) { flip(m, 2, 48) }},
+		{"the CRC of the previous seal", 0, func(m *memfs.FS) { flip(m, 3, 72) }},
+		{"another segment's header", 0, func(m *memfs.FS) {
 			editSegment(m, 3, func(p []byte) { copy(p, files[2][:segmentHeaderSize]) })
 		}},
-		{"a vote and the next segment's header", 0, func(m *vfs.Mem) { flip(m, 2, last(2)+500); flip(m, 3, 48) }},
-		{"the CRC of the members", 0, func(m *vfs.Mem) { flip(m, 2, members+wire.HeaderSize-1) }},
-		{"the oldest segment's promise", 0, func(m *vfs.Mem) { flip(m, 2, members+2*wire.HeaderSize+13) }},
-		{"the last group and the seal", 0, func(m *vfs.Mem) {
+		{"a vote and the next segment's header", 0, func(m *memfs.FS) { flip(m, 2, last(2)+500); flip(m, 3, 48) }},
+		{"the CRC of the members", 0, func(m *memfs.FS) { flip(m, 2, members+wire.HeaderSize-1) }},
+		{"the oldest segment's promise", 0, func(m *memfs.FS) { flip(m, 2, members+2*wire.HeaderSize+13) }},
+		{"the last group and the seal", 0, func(m *memfs.FS) {
 			editSegment(m, 2, func(p []byte) { clear(p[last(2) : ends[2]+sealSize]) })
 		}},
-		{"the last record and the end marker", 0, func(m *vfs.Mem) {
+		{"the last record and the end marker", 0, func(m *memfs.FS) {
 			flip(m, 4, last(4)+groupHeaderSize+wire.HeaderSize+8)
 			flip(m, 4, ends[4])
 		}},
-		{"a header and the opening group's length", 4, func(m *vfs.Mem) { flip(m, 4, 48); flip(m, 4, segmentHeaderSize+47) }},
-		{"a missing segment", 3, func(m *vfs.Mem) { noError(t, m.Remove(segmentFile(3))) }},
-		{"sources that become unreadable", 4, func(m *vfs.Mem) {
+		{"a header and the opening group's length", 4, func(m *memfs.FS) { flip(m, 4, 48); flip(m, 4, segmentHeaderSize+47) }},
+		{"a missing segment", 3, func(m *memfs.FS) { noError(t, m.Remove(segmentFile(3))) }},
+		{"sources that become unreadable", 4, func(m *memfs.FS) {
 			flip(m, 4, groups[4][1]+500)
-			m.SetHook(func(op vfs.Op) error {
+			m.SetHook(func(op memfs.Op) error {
 				if op.Kind == "readat" && op.Off > 0 { // a single record, after the scan of its file
 					return syscall.EIO
 				}
@@ -526,7 +527,7 @@ func TestRepairRareDamage(t *testing.T) {
 // TestNoteTakesTheReservedEntry notes a cut write in a full directory. Without the note the tail would count as torn,
 // and a note that outlived the next write would hide damage to it.
 func TestNoteTakesTheReservedEntry(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	l := bootstrapped(t, memConfig(m))
 	exists := func(name string) bool {
 		names, err := m.List(testDir)
@@ -591,7 +592,7 @@ func TestRepairLimitsItsGuesses(t *testing.T) {
 // TestRepairOutdatedHeader gives a commit group an intact header that covers only its first record. The damage then
 // seems to start after that group, where no search can succeed.
 func TestRepairOutdatedHeader(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	c.SegmentBytes, c.FirstBytes = 32<<10, 32<<10
 	l := bootstrapped(t, c)
@@ -619,7 +620,7 @@ func TestRepairOutdatedHeader(t *testing.T) {
 // still removes obsolete segments, which is what frees space.
 func TestSparesOnAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := vfs.NewMem()
+		m := memfs.New()
 		l := bootstrapped(t, memConfig(m))
 		defer l.Close()
 		k := l.spareManager
@@ -641,7 +642,7 @@ func TestSparesOnAFullDisk(t *testing.T) {
 // stopped, which would deadlock here, nor recycles the segments that the goroutine may be working on.
 func TestClaimLeavesRecyclingToTheGoroutine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := vfs.NewMem()
+		m := memfs.New()
 		l := bootstrapped(t, memConfig(m))
 		defer l.Close()
 		m.WriteFile(segmentFile(9), nil)

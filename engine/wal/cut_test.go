@@ -9,14 +9,14 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // fillUp makes m behave like a copy-on-write file system with space for the given number of bytes. After those, every
 // write fails, even one that overwrites data.
-func fillUp(m *vfs.Mem, space int64) {
-	m.SetHook(func(op vfs.Op) error {
+func fillUp(m *memfs.FS, space int64) {
+	m.SetHook(func(op memfs.Op) error {
 		if op.Kind != "writev" && op.Kind != "preallocate" {
 			return nil
 		}
@@ -24,15 +24,15 @@ func fillUp(m *vfs.Mem, space int64) {
 			return nil
 		}
 		fits := max(space+op.Len, 0)
-		return &vfs.PartialError{Bytes: fits - fits%sectorSize, Err: syscall.ENOSPC}
+		return &memfs.PartialError{Bytes: fits - fits%sectorSize, Err: syscall.ENOSPC}
 	})
 }
 
 // cutLog returns a log that holds slot 1, and whose write of slot 2 was cut short after the given number of bytes. size
 // is the size of that value, and synced says whether the first write was synced.
-func cutLog(t *testing.T, size int, space int64, synced bool) (*vfs.Mem, Config, *Log) {
+func cutLog(t *testing.T, size int, space int64, synced bool) (*memfs.FS, Config, *Log) {
 	t.Helper()
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	c.SegmentBytes, c.FirstBytes, c.SuspectTorn = 32<<10, 32<<10, true
 	l := bootstrapped(t, c)
@@ -159,7 +159,7 @@ func TestNoteInFullDirectory(t *testing.T) {
 	m, c, l := cutLog(t, 1200, 1536, true) // the record is complete, but its end marker is missing
 	l.Close()
 	places := 0
-	m.SetHook(func(op vfs.Op) error {
+	m.SetHook(func(op memfs.Op) error {
 		switch {
 		case op.Kind == "remove":
 			places++
@@ -182,7 +182,7 @@ func TestNoteInFullDirectory(t *testing.T) {
 // loss (Suspect) after every restart, although it cannot write its marker file.
 func TestTornTailOnFullDisk(t *testing.T) {
 	t.Parallel()
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	c.SuspectTorn = true
 	l := bootstrapped(t, c)
@@ -207,11 +207,11 @@ func TestTornTailOnFullDisk(t *testing.T) {
 // full to rewrite them, the log must refuse to open, because those records are not durable.
 func TestFullDiskAfterFailedSync(t *testing.T) {
 	t.Parallel()
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	l := bootstrapped(t, c)
 	appendVotes(t, l, 100, 1)
-	m.SetHook(func(vfs.Op) error { return syscall.EIO })
+	m.SetHook(func(memfs.Op) error { return syscall.EIO })
 	if _, err := l.Sync(); err == nil {
 		t.Fatal("the sync did not fail")
 	}
@@ -225,7 +225,7 @@ func TestFullDiskAfterFailedSync(t *testing.T) {
 // TestFailedRemovalIsNotCounted checks that a segment counts as removed only once, even if the first attempt fails.
 func TestFailedRemovalIsNotCounted(t *testing.T) {
 	t.Parallel()
-	m := vfs.NewMem()
+	m := memfs.New()
 	l := bootstrapped(t, memConfig(m))
 	defer l.Close()
 	f, err := m.Create(filepath.Join(testDir, segmentName(9)))
@@ -233,7 +233,7 @@ func TestFailedRemovalIsNotCounted(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.Close()
-	m.SetHook(func(vfs.Op) error { return syscall.ENOSPC })
+	m.SetHook(func(memfs.Op) error { return syscall.ENOSPC })
 	err = l.spareManager.recycle([]segment{{id: 9}})
 	m.SetHook(nil)
 	if err = errors.Join(err, l.spareManager.recycleFreed()); err != nil || l.stats.removed.Load() != 1 {

@@ -225,7 +225,7 @@
 // kill never. TEST_LONG=1 go test -run 'Enumerate|Kill' -v ./engine/wal prints the counts for each fault (add -args
 // -wal.scripts=20 for more random scripts).
 //
-// vfs.Loss describes the kinds of power loss. TestPlanted (build tag planted) enables deliberate bugs in the log, and
+// memfs.Loss describes the kinds of power loss. TestPlanted (build tag planted) enables deliberate bugs in the log, and
 // checks that these tests detect them.
 //
 // # Repair

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 )
@@ -117,7 +118,7 @@ func TestEnumerateGrowth(t *testing.T) {
 
 // enumerateGrowing is like enumerateCrashes, for a log whose segments grow up to the given size.
 func enumerateGrowing(t testing.TB, all *tally, script []string, policy Policy, size int64, seed uint64) {
-	baseline := newGrowingRun(t, vfs.NewMem(), 1, policy, size)
+	baseline := newGrowingRun(t, memfs.New(), 1, policy, size)
 	baseline.m.CrashAt(0)
 	if err := baseline.play(script); err != nil {
 		t.Fatalf("script %d: %v", seed, err)
@@ -127,12 +128,12 @@ func enumerateGrowing(t testing.TB, all *tally, script []string, policy Policy, 
 		t.Fatalf("script %d is too short or recycles no segment: %d operations, %+v", seed, ops, s)
 	}
 	for at := 1; at <= ops; at += stride {
-		r := newGrowingRun(t, vfs.NewMem(), 1, policy, size)
+		r := newGrowingRun(t, memfs.New(), 1, policy, size)
 		r.m.CrashAt(at)
-		if err := r.play(script); !errors.Is(err, vfs.ErrCrashed) {
+		if err := r.play(script); !errors.Is(err, memfs.ErrCrashed) {
 			t.Fatalf("script %d, crash at operation %d: %v", seed, at, err)
 		}
-		for _, loss := range vfs.Losses() {
+		for _, loss := range memfs.Losses() {
 			row := fmt.Sprintf("crash, fsync %v, %v", policy, loss)
 			for try := range triesOf(loss) {
 				m := r.m.Clone()
@@ -140,7 +141,7 @@ func enumerateGrowing(t testing.TB, all *tally, script []string, policy Policy, 
 				m.PowerLoss(loss, seed<<32|salt)
 				what := fmt.Sprintf("script %d, operation %d of %d, try %d", seed, at, ops, try)
 				if rep, _ := InspectFS(m, testDir, nil); rep.Verdict.Torn && !rep.Verdict.Unfinished &&
-					policy.Mode == Always && loss != vfs.KeepGarbage {
+					policy.Mode == Always && loss != memfs.KeepGarbage {
 					all.note(row, silent, fmt.Errorf("an unfinished write looks like damage: %v", rep.Verdict), what)
 				}
 				if try == 0 {
@@ -157,8 +158,8 @@ func enumerateGrowing(t testing.TB, all *tally, script []string, policy Policy, 
 }
 
 // triesOf returns how many times to simulate a kind of power loss. Randomized kinds are simulated more than once.
-func triesOf(loss vfs.Loss) uint64 {
-	if loss == vfs.KeepPrefix || loss == vfs.KeepSectors || loss == vfs.KeepGarbage {
+func triesOf(loss memfs.Loss) uint64 {
+	if loss == memfs.KeepPrefix || loss == memfs.KeepSectors || loss == memfs.KeepGarbage {
 		return 2
 	}
 	return 1
@@ -166,7 +167,7 @@ func triesOf(loss vfs.Loss) uint64 {
 
 // survive replays the crashed log on m and checks the result. It then appends more records, loses power again, and
 // checks that result too.
-func (r *run) survive(all *tally, row string, m *vfs.Mem, salt uint64, what string) {
+func (r *run) survive(all *tally, row string, m *memfs.FS, salt uint64, what string) {
 	c := r.configOn(m, salt)
 	l, rec, err := openReplay(c)
 	if err != nil {
@@ -179,7 +180,7 @@ func (r *run) survive(all *tally, row string, m *vfs.Mem, salt uint64, what stri
 		return
 	}
 	bare := m.Clone() // the replayed records must survive an immediate power loss
-	bare.PowerLoss(vfs.LoseAll, 0)
+	bare.PowerLoss(memfs.LoseAll, 0)
 	f := r.fork(m, l, c, n)
 	f.again(all, powerAfterRecovery, bare, salt+1, what)
 	for _, line := range []string{"append 1/100", "flush", "append 2/700 1/10", "flush", "append 1/50"} {
@@ -188,13 +189,13 @@ func (r *run) survive(all *tally, row string, m *vfs.Mem, salt uint64, what stri
 			return
 		}
 	}
-	losses := vfs.Losses()
+	losses := memfs.Losses()
 	m.PowerLoss(losses[salt%uint64(len(losses))], salt)
 	f.again(all, "  used after recovery, power lost again", m, salt+2, what)
 }
 
 // The again method replays the log on m after its final crash, and records the outcome.
-func (r *run) again(all *tally, row string, m *vfs.Mem, salt uint64, what string) {
+func (r *run) again(all *tally, row string, m *memfs.FS, salt uint64, what string) {
 	l, rec, err := openReplay(r.configOn(m, salt))
 	if err != nil {
 		all.note(row, refused, nil, fmt.Sprintf("%s: %v", what, err), complete, torn)
@@ -214,15 +215,15 @@ const powerAfterRecovery = "  then power lost right after recovery"
 
 // recoverTwice interrupts the recovery of the log on m with another power loss, at each operation in turn. It checks
 // that a second recovery still finds every acknowledged record.
-func (r *run) recoverTwice(all *tally, m *vfs.Mem, salt uint64, what string) {
+func (r *run) recoverTwice(all *tally, m *memfs.FS, salt uint64, what string) {
 	for op := 1; ; op++ {
 		cut := m.Clone()
 		cut.CrashAt(op)
 		_, _, err := openReplay(r.configOn(cut, salt))
-		if !errors.Is(err, vfs.ErrCrashed) {
+		if !errors.Is(err, memfs.ErrCrashed) {
 			return // Recovery ended before the injected crash. If it failed, run.survive reports the error.
 		}
-		losses := vfs.Losses()
+		losses := memfs.Losses()
 		cut.PowerLoss(losses[(op+int(salt))%len(losses)], salt+uint64(op))
 		r.again(all, "  then a crash in recovery, at every operation", cut, salt+1,
 			fmt.Sprintf("%s, recovery crashes at operation %d", what, op))
@@ -248,10 +249,10 @@ var failures = []failure{
 	{"ENOSPC", writes, syscall.ENOSPC, true},
 	{"EDQUOT", append(writes, "remove"), syscall.EDQUOT, true},
 	{"short write", []string{"writev", "preallocate"},
-		&vfs.PartialError{Bytes: vfs.SectorSize, Err: syscall.ENOSPC}, true},
+		&memfs.PartialError{Bytes: vfs.SectorSize, Err: syscall.ENOSPC}, true},
 	{"short write inside a sector", []string{"writev", "preallocate"},
-		&vfs.PartialError{Bytes: 700, Err: syscall.EIO}, false},
-	{"EINTR in fallocate", []string{"preallocate"}, &vfs.PartialError{Bytes: 5000, Err: syscall.EINTR}, true},
+		&memfs.PartialError{Bytes: 700, Err: syscall.EIO}, false},
+	{"EINTR in fallocate", []string{"preallocate"}, &memfs.PartialError{Bytes: 5000, Err: syscall.EINTR}, true},
 	{"EMFILE", []string{"create", "open", "openread", "list", "lock", "syncdir"}, syscall.EMFILE, true},
 	{"EIO in a read", []string{"readat", "list"}, syscall.EIO, false},
 }
@@ -259,10 +260,10 @@ var failures = []failure{
 var syncs = []string{"sync", "datasync", "syncdir"}
 
 // traced runs the script and returns all of its file system operations, including reads.
-func traced(t testing.TB, script []string) []vfs.Op {
-	var ops []vfs.Op
-	r := newRun(t, vfs.NewMem(), 1, Policy{})
-	r.m.SetHook(func(op vfs.Op) error { ops = append(ops, op); return nil })
+func traced(t testing.TB, script []string) []memfs.Op {
+	var ops []memfs.Op
+	r := newRun(t, memfs.New(), 1, Policy{})
+	r.m.SetHook(func(op memfs.Op) error { ops = append(ops, op); return nil })
 	if err := r.play(script); err != nil {
 		t.Fatal(err)
 	}
@@ -271,10 +272,10 @@ func traced(t testing.TB, script []string) []vfs.Op {
 
 // failing runs the script and makes up to "times" file system operations return an error. The first to fail is the
 // operation with index "at". After that, an operation fails if the "also" function returns true for it.
-func failing(t testing.TB, script []string, at, times int, also func(vfs.Op) bool, answer error) (r *run, err error) {
+func failing(t testing.TB, script []string, at, times int, also func(memfs.Op) bool, answer error) (r *run, err error) {
 	n, left := 0, times
-	r = newRun(t, vfs.NewMem(), 1, Policy{})
-	r.m.SetHook(func(op vfs.Op) error {
+	r = newRun(t, memfs.New(), 1, Policy{})
+	r.m.SetHook(func(op memfs.Op) error {
 		if n++; n-1 == at || n-1 > at && left > 0 && also(op) {
 			left--
 			return answer
@@ -331,11 +332,11 @@ func enumerateFailures(t testing.TB, all *tally, script []string, seed uint64) (
 // enumerateFailure runs the script with one injected failure. It then checks recovery after a power loss and after a
 // process crash.
 func enumerateFailure(t testing.TB, all *tally, script []string, f failure, row string, at, times int, what string) (*run, error) {
-	r, err := failing(t, script, at, times, func(op vfs.Op) bool { return slices.Contains(f.kinds, op.Kind) }, f.err)
+	r, err := failing(t, script, at, times, func(op memfs.Op) bool { return slices.Contains(f.kinds, op.Kind) }, f.err)
 	if bad := r.finished(err, f); bad != nil {
 		all.note(row, silent, bad, what)
 	}
-	for i, loss := range []vfs.Loss{vfs.LoseAll, vfs.LoseNone, vfs.KeepGarbage} {
+	for i, loss := range []memfs.Loss{memfs.LoseAll, memfs.LoseNone, memfs.KeepGarbage} {
 		m := r.m.Clone()
 		m.PowerLoss(loss, uint64(at))
 		r.survive(all, row+", then power loss", m, uint64(at*4+i), what+", "+loss.String())
@@ -353,7 +354,7 @@ func (r *run) finished(err error, f failure) error {
 		return nil
 	}
 	answer := f.err
-	if part, ok := errors.AsType[*vfs.PartialError](answer); ok {
+	if part, ok := errors.AsType[*memfs.PartialError](answer); ok {
 		answer = part.Err
 	}
 	if !errors.Is(err, answer) {
@@ -402,26 +403,26 @@ func enumerateLies(t testing.TB, all *tally, script []string, seed uint64) {
 		}
 		switch op.Kind {
 		case "writev":
-			r, err := failing(t, script, at, 1, nil, vfs.ErrLie)
+			r, err := failing(t, script, at, 1, nil, memfs.ErrLie)
 			if err != nil {
 				t.Fatalf("%s: %v", what, err)
 			}
-			r.m.PowerLoss(vfs.LoseAll, 0)
+			r.m.PowerLoss(memfs.LoseAll, 0)
 			r.reread(all, "lost write, then power loss", r.m, uint64(at), what, any...)
 		case "datasync", "sync", "syncdir":
 			n := 0
-			r := newRun(t, vfs.NewMem(), 1, Policy{})
-			r.m.SetHook(func(vfs.Op) error {
+			r := newRun(t, memfs.New(), 1, Policy{})
+			r.m.SetHook(func(memfs.Op) error {
 				switch n++; {
 				case n-1 < at:
 					return nil
 				case n-1 == at:
-					return vfs.ErrLie
+					return memfs.ErrLie
 				}
-				return vfs.ErrCrashed
+				return memfs.ErrCrashed
 			})
 			_ = r.play(script) // the script is expected to fail with the injected crash
-			for _, loss := range vfs.Losses() {
+			for _, loss := range memfs.Losses() {
 				m := r.m.Clone()
 				m.PowerLoss(loss, uint64(at))
 				r.reread(all, "skipped sync, then "+loss.String(), m, uint64(at), what, any...)
@@ -432,7 +433,7 @@ func enumerateLies(t testing.TB, all *tally, script []string, seed uint64) {
 
 // reread replays the log on m and records the outcome. If the log opens, reread appends a record and replays again, to
 // check that truncated records do not reappear.
-func (r *run) reread(all *tally, row string, m *vfs.Mem, salt uint64, what string, allowed ...outcome) {
+func (r *run) reread(all *tally, row string, m *memfs.FS, salt uint64, what string, allowed ...outcome) {
 	c := r.configOn(m, salt)
 	l, rec, err := openReplay(c)
 	var v Verdict

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 )
@@ -36,7 +37,7 @@ var sectorScripts = [][]string{smallScript, fixedScript,
 // of this log. If cluster is true, the log belongs to node 2 instead of node 1.
 func closedRun(t testing.TB, script []string, cluster bool) *run {
 	t.Helper()
-	m := vfs.NewMem()
+	m := memfs.New()
 	m.KeepHistory()
 	node := 1
 	if cluster {
@@ -71,7 +72,7 @@ func (r *run) files(t testing.TB) []string {
 // damaged copies the log, damages the copy with the given function, and replays it. Replay may refuse the log or report
 // that it truncated the end, but must never lose acknowledged records silently. Unless the wide argument is true, a
 // truncation may remove only the last batch of synced records.
-func (r *run) damaged(all *tally, row, what string, wide bool, do func(m *vfs.Mem)) outcome {
+func (r *run) damaged(all *tally, row, what string, wide bool, do func(m *memfs.FS)) outcome {
 	m := r.m.Clone()
 	do(m)
 	c := r.configOn(m, 77)
@@ -123,7 +124,7 @@ func enumerateBits(t testing.TB, all *tally, r *run) {
 				in = " (unused part)"
 			}
 			for _, bit := range bits {
-				r.damaged(all, row+in, fmt.Sprintf("%s, byte %d, bit %d", name, i, bit), false, func(m *vfs.Mem) {
+				r.damaged(all, row+in, fmt.Sprintf("%s, byte %d, bit %d", name, i, bit), false, func(m *memfs.FS) {
 					m.Corrupt(name, func(p []byte) []byte { p[i] ^= 1 << bit; return p })
 				})
 			}
@@ -171,7 +172,7 @@ func enumerateSectors(t testing.TB, all *tally, r, foreign *run) {
 			return
 		}
 		r.damaged(all, row, fmt.Sprintf("%s, sector %d: %s", at.name, at.s, what), false,
-			func(m *vfs.Mem) { m.SetSector(at.name, at.s, p) })
+			func(m *memfs.FS) { m.SetSector(at.name, at.s, p) })
 	}
 	for _, at := range places {
 		set("a sector zeroed", at, make([]byte, sectorSize), "zeros")
@@ -183,7 +184,7 @@ func enumerateSectors(t testing.TB, all *tally, r, foreign *run) {
 			if len(old) == 0 || at == from {
 				continue
 			}
-			r.damaged(all, "misdirected write", fmt.Sprintf("%v instead of %v", at, from), true, func(m *vfs.Mem) {
+			r.damaged(all, "misdirected write", fmt.Sprintf("%v instead of %v", at, from), true, func(m *memfs.FS) {
 				m.SetSector(at.name, at.s, m.Sector(from.name, from.s))
 				m.SetSector(from.name, from.s, old)
 			})
@@ -192,11 +193,11 @@ func enumerateSectors(t testing.TB, all *tally, r, foreign *run) {
 			set("a sector of another node's log", at, foreign.m.Sector(at.name, at.s), "foreign")
 		}
 		r.damaged(all, "a sector unreadable", fmt.Sprintf("%s, sector %d", at.name, at.s), false,
-			func(m *vfs.Mem) { m.Unreadable(at.name, at.s) })
-		r.damaged(all, "file tail zeroed", fmt.Sprintf("%s, sector %d", at.name, at.s), true, func(m *vfs.Mem) {
+			func(m *memfs.FS) { m.Unreadable(at.name, at.s) })
+		r.damaged(all, "file tail zeroed", fmt.Sprintf("%s, sector %d", at.name, at.s), true, func(m *memfs.FS) {
 			m.Corrupt(at.name, func(p []byte) []byte { clear(p[at.s*sectorSize:]); return p })
 		})
-		r.damaged(all, "a page zeroed", fmt.Sprintf("%s, sector %d", at.name, at.s), true, func(m *vfs.Mem) {
+		r.damaged(all, "a page zeroed", fmt.Sprintf("%s, sector %d", at.name, at.s), true, func(m *memfs.FS) {
 			m.Corrupt(at.name, func(p []byte) []byte {
 				from := at.s * sectorSize &^ (pageSize - 1)
 				clear(p[from:min(from+pageSize, int64(len(p)))])
@@ -219,30 +220,30 @@ func TestEnumerateFiles(t *testing.T) {
 func enumerateFiles(t testing.TB, all *tally, r, foreign *run) {
 	names := r.files(t)
 	for _, name := range names {
-		try := func(row string, do func(m *vfs.Mem)) {
+		try := func(row string, do func(m *memfs.FS)) {
 			allowed := []outcome{refused}
 			if strings.Contains(name, sparePrefix) {
 				allowed = []outcome{complete}
 			}
 			r.replayed(all, row, name, do, allowed...)
 		}
-		try("a file lost", func(m *vfs.Mem) { removeAll(m, []string{name}) })
-		try("a file emptied", func(m *vfs.Mem) { m.WriteFile(name, nil) })
+		try("a file lost", func(m *memfs.FS) { removeAll(m, []string{name}) })
+		try("a file emptied", func(m *memfs.FS) { m.WriteFile(name, nil) })
 		try("a file truncated by half",
-			func(m *vfs.Mem) { m.Corrupt(name, func(p []byte) []byte { return p[:len(p)/2] }) })
+			func(m *memfs.FS) { m.Corrupt(name, func(p []byte) []byte { return p[:len(p)/2] }) })
 		if p, err := vfs.ReadFile(foreign.m, name); err == nil {
-			try("another node's file", func(m *vfs.Mem) { m.WriteFile(name, p) })
+			try("another node's file", func(m *memfs.FS) { m.WriteFile(name, p) })
 		}
 		for _, other := range names {
 			if p, err := vfs.ReadFile(r.m, other); err == nil && other != name {
-				try("another file under its name", func(m *vfs.Mem) { m.WriteFile(name, p) })
+				try("another file under its name", func(m *memfs.FS) { m.WriteFile(name, p) })
 			}
 		}
 		r.refusesBootstrap(all, "bootstrap where a file is lost", name,
-			func(m *vfs.Mem) { removeAll(m, []string{name}) })
+			func(m *memfs.FS) { removeAll(m, []string{name}) })
 	}
-	lost := func(m *vfs.Mem) { removeAll(m, names) }
-	theirs := func(m *vfs.Mem) { replaceAll(m, names, foreign) }
+	lost := func(m *memfs.FS) { removeAll(m, names) }
+	theirs := func(m *memfs.FS) { replaceAll(m, names, foreign) }
 	r.replayed(all, "the directory emptied", "all files", lost, refused)
 	r.replayed(all, "another node's directory", "all files", theirs, refused)
 	r.refusesBootstrap(all, "bootstrap over another node's directory", "all files", theirs)
@@ -250,7 +251,7 @@ func enumerateFiles(t testing.TB, all *tally, r, foreign *run) {
 
 // replayed copies the log, changes the copy with the given function, and replays it. It checks that the result is one
 // of the allowed outcomes.
-func (r *run) replayed(all *tally, row, what string, do func(m *vfs.Mem), allowed ...outcome) {
+func (r *run) replayed(all *tally, row, what string, do func(m *memfs.FS), allowed ...outcome) {
 	m := r.m.Clone()
 	do(m)
 	l, rec, err := openReplay(r.configOn(m, 77))
@@ -264,7 +265,7 @@ func (r *run) replayed(all *tally, row, what string, do func(m *vfs.Mem), allowe
 
 // refusesBootstrap copies the log, changes the copy with the given function, and checks that Open with Bootstrap
 // returns ErrHistory.
-func (r *run) refusesBootstrap(all *tally, row, what string, do func(m *vfs.Mem)) {
+func (r *run) refusesBootstrap(all *tally, row, what string, do func(m *memfs.FS)) {
 	m := r.m.Clone()
 	do(m)
 	c := r.configOn(m, 1)
@@ -276,13 +277,13 @@ func (r *run) refusesBootstrap(all *tally, row, what string, do func(m *vfs.Mem)
 	all.note(row, refused, nil, what, refused)
 }
 
-func removeAll(m *vfs.Mem, names []string) {
+func removeAll(m *memfs.FS, names []string) {
 	for _, n := range names {
 		m.Remove(n)
 	}
 }
 
-func replaceAll(m *vfs.Mem, names []string, by *run) {
+func replaceAll(m *memfs.FS, names []string, by *run) {
 	removeAll(m, names)
 	theirs, _ := by.m.List(testDir)
 	for _, n := range theirs {
@@ -298,7 +299,7 @@ func TestRefusedReads(t *testing.T) {
 	r := closedRun(t, smallScript, false)
 	for at := 0; ; at++ {
 		m, n, hit := r.m.Clone(), 0, false
-		m.SetHook(func(op vfs.Op) error {
+		m.SetHook(func(op memfs.Op) error {
 			switch op.Kind {
 			case "list", "open", "openread", "readat", "lock":
 				if n++; n-1 == at {

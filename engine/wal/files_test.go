@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -15,7 +16,7 @@ import (
 // TestLostAndSwappedFiles checks that a log with a missing segment, or with two swapped segments, is refused with an
 // error that names the file.
 func TestLostAndSwappedFiles(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	smallLog(t, memConfig(m), 700, 30)
 	names, err := m.List(testDir)
 	if err != nil {
@@ -51,14 +52,14 @@ func TestLostAndSwappedFiles(t *testing.T) {
 // TestForeignSegments checks that a log is refused if one of its segments comes from another node, another cluster, or
 // another log of the same node.
 func TestForeignSegments(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	smallLog(t, memConfig(m), 700, 12)
 	for _, change := range []func(*Config){
 		func(c *Config) { c.Node = 2 },
 		func(c *Config) { c.Cluster++ },
 		func(c *Config) { salt := uint64(77); c.Salt = func() uint64 { salt++; return salt } },
 	} {
-		other := vfs.NewMem()
+		other := memfs.New()
 		c := memConfig(other)
 		change(&c)
 		l := bootstrapped(t, c)
@@ -118,7 +119,7 @@ func (b badFile) ReadAt(p []byte, off int64) (int, error) {
 // TestUnreadableSector checks that a read error is not mistaken for the end of the log. Replay must refuse the log and
 // report the error and its offset.
 func TestUnreadableSector(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	smallLog(t, memConfig(m), 300, 3)
 	for _, from := range []int64{0, 100, 1024, 4096} {
 		c := memConfig(m)

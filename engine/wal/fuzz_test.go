@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -13,7 +14,7 @@ import (
 // panic, and must use memory proportional to the input size. If fix is set, the test first corrects the CRCs, so that
 // the fuzzer reaches the code after the CRC checks.
 func FuzzReplay(f *testing.F) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	l := bootstrapped(f, c)
 	recs := []wire.Record{
@@ -47,7 +48,7 @@ func FuzzReplay(f *testing.F) {
 		if fix {
 			p = fixed(p)
 		}
-		m := vfs.NewMem()
+		m := memfs.New()
 		m.WriteFile(testDir+"/"+identityName, identity)
 		m.WriteFile(segmentFile(1), p)
 		var before, after runtime.MemStats

@@ -6,7 +6,7 @@ import (
 	"hash/crc32"
 	"testing"
 
-	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -18,7 +18,7 @@ const (
 var testMembers = []wire.NodeID{1, 2, 3}
 
 // memConfig returns a deterministic configuration for an in-memory log with tiny segments and no goroutines.
-func memConfig(m *vfs.Mem) Config {
+func memConfig(m *memfs.FS) Config {
 	salt := uint64(0)
 	return Config{
 		Dir: testDir, Cluster: testCluster, Node: 1, Members: testMembers, SegmentBytes: segmentBytesMin,
@@ -188,8 +188,8 @@ func fixGroup(p []byte, seed uint32) {
 }
 
 // failOp makes one kind of operation on a file return err.
-func failOp(m *vfs.Mem, kind, name string, err error) {
-	m.SetHook(func(op vfs.Op) error {
+func failOp(m *memfs.FS, kind, name string, err error) {
+	m.SetHook(func(op memfs.Op) error {
 		if op.Kind == kind && op.Name == name {
 			return err
 		}

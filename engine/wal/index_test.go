@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -13,7 +13,7 @@ import (
 // records of another group. A few spans must find the latest vote of every slot, also once their gaps are forgotten.
 func TestIndexIsSparse(t *testing.T) {
 	const half = 5000
-	c := memConfig(vfs.NewMem())
+	c := memConfig(memfs.New())
 	c.SegmentBytes = 1 << 20
 	l := bootstrapped(t, c)
 	defer l.Close()
@@ -67,7 +67,7 @@ func TestScanOfDamagedSpan(t *testing.T) {
 	defer releaseAll(recs)
 	size := int64(recs[0].Frame.Len())
 	for name, offset := range map[string]int64{"magic": size, "slot": size + wire.HeaderSize + 8, "padding": 2 * size} {
-		l := bootstrapped(t, memConfig(vfs.NewMem()))
+		l := bootstrapped(t, memConfig(memfs.New()))
 		offset += l.active.pos + groupHeaderSize
 		for _, group := range [][]wire.Record{recs[:2], recs[2:]} {
 			if _, err := l.Append(group); err != nil {

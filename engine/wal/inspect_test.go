@@ -5,14 +5,14 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // TestInspect checks that Inspect describes a log accurately, works while the log is locked, and changes nothing, even
 // if the tail is torn.
 func TestInspect(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	l := bootstrapped(t, memConfig(m))
 	slot := fill(t, l, 1, 1, 2)
 	rec := wire.PromiseRecord(testCluster, 2, 1, 5<<32|1, 0, nil)
@@ -60,7 +60,7 @@ func TestInspect(t *testing.T) {
 // TestInspectDamaged checks that Inspect reports everything before the damage in a corrupt log, and returns the same
 // error as Open or Replay.
 func TestInspectDamaged(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	smallLog(t, memConfig(m), 300, 6)
 	groups, _ := groupsOf(t, m, 1)
 	broken := m.Clone()
@@ -78,7 +78,7 @@ func TestInspectDamaged(t *testing.T) {
 	if !errors.As(err, &ident) || len(rep.Segments) != 1 || rep.Segments[0].Records != 7 {
 		t.Errorf("without identity: %+v, %v", rep, err)
 	}
-	if _, err := InspectFS(vfs.NewMem(), testDir, nil); err == nil {
+	if _, err := InspectFS(memfs.New(), testDir, nil); err == nil {
 		t.Error("inspected a directory that is not there")
 	}
 	if _, err := Inspect(t.TempDir(), nil); !errors.Is(err, ErrNotBootstrapped) {

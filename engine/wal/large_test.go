@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -27,19 +27,19 @@ func appendEach(t *testing.T, l *Log, first, last wire.Slot) {
 }
 
 // slowRemoval is a file system on which removing a segment takes a second.
-type slowRemoval struct{ *vfs.Mem }
+type slowRemoval struct{ *memfs.FS }
 
 func (s slowRemoval) Remove(name string) error {
 	if !strings.HasSuffix(name, tmpSuffix) {
 		time.Sleep(time.Second)
 	}
-	return s.Mem.Remove(name)
+	return s.FS.Remove(name)
 }
 
 // After a long log is trimmed, the next segments must not wait until all the old ones are removed.
 func TestAppendOvertakesRemoval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := vfs.NewMem()
+		m := memfs.New()
 		c := memConfig(m)
 		c.FS = slowRemoval{m}
 		c.Foreground = false
@@ -61,7 +61,7 @@ func TestAppendOvertakesRemoval(t *testing.T) {
 
 // Reading the log must not hold a whole segment in memory.
 func TestScanHoldsPartOfASegment(t *testing.T) {
-	c := memConfig(vfs.NewMem())
+	c := memConfig(memfs.New())
 	c.SegmentBytes = 512 << 10
 	c.FirstBytes = c.SegmentBytes
 	l := bootstrapped(t, c)

@@ -4,14 +4,14 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/internal/hidden"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // A limit must give back the spares and the large segments, and a log with segments of both sizes must replay.
 func TestLimitSegments(t *testing.T) {
-	c := memConfig(vfs.NewMem())
+	c := memConfig(memfs.New())
 	c.SegmentBytes = 8 * segmentBytesMin
 	l := bootstrapped(t, c)
 	var last wire.Slot

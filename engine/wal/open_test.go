@@ -8,20 +8,20 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // TestOpenRefuses checks that Open refuses a directory that is missing, empty, incomplete or another node's, and
 // refuses to bootstrap over a used log. Starting with an empty log in these cases would make a node forget its votes.
 func TestOpenRefuses(t *testing.T) {
-	made := vfs.NewMem()
+	made := memfs.New()
 	smallLog(t, memConfig(made), 100, 3)
-	empty := vfs.NewMem()
+	empty := memfs.New()
 	if err := empty.MkdirAll(testDir); err != nil {
 		t.Fatal(err)
 	}
-	without := func(name string) *vfs.Mem {
+	without := func(name string) *memfs.FS {
 		m := made.Clone()
 		if err := m.Remove(filepath.Join(testDir, name)); err != nil {
 			t.Fatal(err)
@@ -39,12 +39,12 @@ func TestOpenRefuses(t *testing.T) {
 	var version *VersionError
 	tests := []struct {
 		name   string
-		m      *vfs.Mem
+		m      *memfs.FS
 		change func(*Config)
 		is     error
 		as     any
 	}{
-		{name: "absent", m: vfs.NewMem(), is: ErrNotBootstrapped},
+		{name: "absent", m: memfs.New(), is: ErrNotBootstrapped},
 		{name: "empty", m: empty, is: ErrNotBootstrapped},
 		{name: "bootstrap over a log", m: made, change: func(c *Config) { c.Bootstrap = true }, is: ErrHistory},
 		{name: "bootstrap over segments", m: without(identityName), change: func(c *Config) { c.Bootstrap = true },
@@ -111,7 +111,7 @@ func TestConfigFaults(t *testing.T) {
 		}
 	}
 	for _, members := range [][]wire.NodeID{{2, 3}, {1, 1}, {0, 1}} {
-		if _, err := Open(Config{Dir: testDir, FS: vfs.NewMem(), Node: 1, Members: members}); err == nil ||
+		if _, err := Open(Config{Dir: testDir, FS: memfs.New(), Node: 1, Members: members}); err == nil ||
 			errors.Is(err, ErrNotBootstrapped) {
 			t.Errorf("members %v: %v", members, err)
 		}
@@ -143,7 +143,7 @@ func TestParsePolicy(t *testing.T) {
 // bootstrap must succeed. Otherwise the directory would be unusable.
 func TestCrashDuringBootstrap(t *testing.T) {
 	for at := 1; ; at++ {
-		m := vfs.NewMem()
+		m := memfs.New()
 		m.CrashAt(at)
 		c := memConfig(m)
 		c.Bootstrap = true
@@ -152,10 +152,10 @@ func TestCrashDuringBootstrap(t *testing.T) {
 			l.Close()
 			return
 		}
-		if !errors.Is(err, vfs.ErrCrashed) {
+		if !errors.Is(err, memfs.ErrCrashed) {
 			t.Fatal(err)
 		}
-		for _, loss := range vfs.Losses() {
+		for _, loss := range memfs.Losses() {
 			for seed := range uint64(4) {
 				after := m.Clone()
 				after.PowerLoss(loss, seed)
@@ -172,7 +172,7 @@ func TestCrashDuringBootstrap(t *testing.T) {
 	}
 }
 
-func bootOrOpen(t *testing.T, m *vfs.Mem, what string) {
+func bootOrOpen(t *testing.T, m *memfs.FS, what string) {
 	t.Helper()
 	_, _, err := openReplay(memConfig(m.Clone()))
 	if err == nil {
@@ -224,7 +224,7 @@ func TestInUse(t *testing.T) {
 // TestBootstrapAgain checks that Bootstrap accepts a log that was never written to, so that an interrupted first start
 // can be repeated with the same command. It must refuse the log once it holds a vote.
 func TestBootstrapAgain(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	c.Bootstrap = true
 	start := func(made bool, use func(l *Log)) {

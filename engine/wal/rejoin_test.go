@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/fileutil"
 	"github.com/paxbench/paxbench/internal/test/testutil"
@@ -16,7 +17,7 @@ import (
 )
 
 // damagedLogs returns file systems with the various states that a log can be in when Rejoin is called.
-func damagedLogs(t testing.TB) map[string]*vfs.Mem {
+func damagedLogs(t testing.TB) map[string]*memfs.FS {
 	r := closedRun(t, smallScript, false)
 	names := r.files(t)
 	last := ""
@@ -25,27 +26,27 @@ func damagedLogs(t testing.TB) map[string]*vfs.Mem {
 			last = n
 		}
 	}
-	damagedLog := func(do func(m *vfs.Mem)) *vfs.Mem {
+	damagedLog := func(do func(m *memfs.FS)) *memfs.FS {
 		m := r.m.Clone()
 		do(m)
-		m.PowerLoss(vfs.LoseNone, 0)
+		m.PowerLoss(memfs.LoseNone, 0)
 		return m
 	}
-	return map[string]*vfs.Mem{
-		"an intact log":     damagedLog(func(*vfs.Mem) {}),
-		"an empty one":      damagedLog(func(m *vfs.Mem) { removeAll(m, names) }),
-		"no identity":       damagedLog(func(m *vfs.Mem) { removeAll(m, []string{filepath.Join(testDir, identityName)}) }),
-		"no newest segment": damagedLog(func(m *vfs.Mem) { removeAll(m, []string{last}) }),
-		"a damaged segment": damagedLog(func(m *vfs.Mem) {
+	return map[string]*memfs.FS{
+		"an intact log":     damagedLog(func(*memfs.FS) {}),
+		"an empty one":      damagedLog(func(m *memfs.FS) { removeAll(m, names) }),
+		"no identity":       damagedLog(func(m *memfs.FS) { removeAll(m, []string{filepath.Join(testDir, identityName)}) }),
+		"no newest segment": damagedLog(func(m *memfs.FS) { removeAll(m, []string{last}) }),
+		"a damaged segment": damagedLog(func(m *memfs.FS) {
 			m.Corrupt(last, func(p []byte) []byte { p[segmentHeaderSize+70] ^= 1; return p })
 		}),
-		"a damaged identity": damagedLog(func(m *vfs.Mem) {
+		"a damaged identity": damagedLog(func(m *memfs.FS) {
 			m.Corrupt(filepath.Join(testDir, identityName), func(p []byte) []byte { p[30] ^= 1; return p })
 		}),
 	}
 }
 
-func (r *run) rejoinConfig(m *vfs.Mem, salt uint64) Config {
+func (r *run) rejoinConfig(m *memfs.FS, salt uint64) Config {
 	c := r.configOn(m, salt)
 	c.SuspectTorn = true
 	return c
@@ -67,10 +68,10 @@ func enumerateRejoin(t testing.TB, all *tally) {
 				}
 				break
 			}
-			if !errors.Is(err, vfs.ErrCrashed) {
+			if !errors.Is(err, memfs.ErrCrashed) {
 				t.Fatalf("%s: crash at operation %d: %v", what, at, err)
 			}
-			for _, loss := range vfs.Losses() {
+			for _, loss := range memfs.Losses() {
 				m := cut.Clone()
 				m.PowerLoss(loss, uint64(at))
 				r.rejoined(all, m, uint64(at)<<8, fmt.Sprintf("%s, operation %d, %v", what, at, loss))
@@ -82,7 +83,7 @@ func enumerateRejoin(t testing.TB, all *tally) {
 }
 
 // rejoined checks the log that an interrupted Rejoin left on m, and then repeats the Rejoin.
-func (r *run) rejoined(all *tally, m *vfs.Mem, salt uint64, what string) {
+func (r *run) rejoined(all *tally, m *memfs.FS, salt uint64, what string) {
 	const row = "a crash in rejoin, at every operation"
 	c := r.rejoinConfig(m, salt)
 	bare := m.Clone()
@@ -106,7 +107,7 @@ func (r *run) rejoined(all *tally, m *vfs.Mem, salt uint64, what string) {
 			return
 		}
 	}
-	m.PowerLoss(vfs.LoseAll, salt)
+	m.PowerLoss(memfs.LoseAll, salt)
 	l, rec, err = openReplay(c)
 	if err != nil || l.Suspect() == "" || !l.Lost() || len(rec.votes) != 0 {
 		all.note(row, silent, err, what+": the log is not empty and suspect after Rejoin")
@@ -241,16 +242,16 @@ func TestWhatRejoinKeeps(t *testing.T) {
 
 // TestRejoinIgnoresWhatItDoesNotNeed checks that a file that is no part of the log cannot keep a node from rejoining.
 func TestRejoinIgnoresWhatItDoesNotNeed(t *testing.T) {
-	for name, edit := range map[string]func(*vfs.Mem){
-		"a newer segment that was set aside": func(m *vfs.Mem) {
+	for name, edit := range map[string]func(*memfs.FS){
+		"a newer segment that was set aside": func(m *memfs.FS) {
 			p, _ := vfs.ReadFile(m, segmentFile(1))
 			le.PutUint32(p[8:], Version+1)
 			m.WriteFile(segmentFile(1)+fileutil.AsideSuffix, reseal(p))
 		},
-		"a bad sector in the old mark": func(m *vfs.Mem) {
+		"a bad sector in the old mark": func(m *memfs.FS) {
 			failOp(m, "openread", filepath.Join(testDir, suspectName), syscall.EIO)
 		},
-		"a temporary file that has vanished": func(m *vfs.Mem) {
+		"a temporary file that has vanished": func(m *memfs.FS) {
 			m.WriteFile(filepath.Join(testDir, "a"+tmpSuffix), nil)
 			failOp(m, "remove", filepath.Join(testDir, "a"+tmpSuffix), syscall.ENOENT)
 		},
@@ -268,7 +269,7 @@ func TestVersionOfALoneSegment(t *testing.T) {
 	m, _ := tornLog(t)
 	p, _ := vfs.ReadFile(m, segmentFile(1))
 	le.PutUint32(p[8:], Version+1)
-	m = vfs.NewMem()
+	m = memfs.New()
 	m.WriteFile(segmentFile(1), reseal(p))
 	if err := checkVersions(m, testDir); !isVersion(err) {
 		t.Error(err)

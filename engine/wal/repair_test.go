@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/fileutil"
 	"github.com/paxbench/paxbench/internal/test/testutil"
@@ -27,7 +28,7 @@ func (r *run) peersOf(t testing.TB, script []string) (dirs []string) {
 			}
 			lines = append(lines, line)
 		}
-		peer := newRun(t, vfs.NewMem(), node, Policy{})
+		peer := newRun(t, memfs.New(), node, Policy{})
 		if err := peer.play(lines); err != nil {
 			t.Fatal(err)
 		}
@@ -42,7 +43,7 @@ func (r *run) peersOf(t testing.TB, script []string) (dirs []string) {
 }
 
 // copyLog copies the files of a log directory to a directory on another in-memory file system.
-func copyLog(t testing.TB, from *vfs.Mem, dir string, to *vfs.Mem, as string) {
+func copyLog(t testing.TB, from *memfs.FS, dir string, to *memfs.FS, as string) {
 	t.Helper()
 	if err := to.MkdirAll(as); err != nil {
 		t.Fatal(err)
@@ -138,7 +139,7 @@ func (r *run) used(t testing.TB) map[string][]byte {
 
 // repairs copies the log, damages the copy with the given function, and runs Repair on it. Repair must either restore
 // the original bytes or change nothing.
-func (r *run) repairs(n *repairTally, row, what string, from []string, used map[string][]byte, do func(m *vfs.Mem)) {
+func (r *run) repairs(n *repairTally, row, what string, from []string, used map[string][]byte, do func(m *memfs.FS)) {
 	m := r.m.Clone()
 	do(m)
 	damaged := m.Clone()
@@ -220,7 +221,7 @@ func onlySalt(got, want []byte) bool {
 		differs(got[segmentHeaderSize:], want[segmentHeaderSize:]) < 0
 }
 
-func sameFiles(a, b *vfs.Mem, fault func(string, ...any)) {
+func sameFiles(a, b *memfs.FS, fault func(string, ...any)) {
 	names, _ := a.List(testDir)
 	for _, n := range names {
 		path := filepath.Join(testDir, n)
@@ -262,7 +263,7 @@ func enumerateRepair(t testing.TB, n *repairTally, script []string) {
 			set := func(row string, p []byte) {
 				if len(p) > 0 && !bytes.Equal(p, original) {
 					r.repairs(n, row, fmt.Sprintf("%s, sector %d", s.File, at), from, used,
-						func(m *vfs.Mem) { m.SetSector(s.File, at, p) })
+						func(m *memfs.FS) { m.SetSector(s.File, at, p) })
 				}
 			}
 			set("a sector zeroed", make([]byte, sectorSize))
@@ -270,22 +271,22 @@ func enumerateRepair(t testing.TB, n *repairTally, script []string) {
 			set("a sector overwritten by another", r.m.Sector(s.File, (at*7+3)%(s.Size/sectorSize)))
 			set("a sector overwritten by the next", r.m.Sector(s.File, at+1))
 			r.repairs(n, "a sector unreadable", fmt.Sprintf("%s, sector %d", s.File, at), from, used,
-				func(m *vfs.Mem) { m.Unreadable(s.File, at) })
+				func(m *memfs.FS) { m.Unreadable(s.File, at) })
 			if at%(pageSize/sectorSize) == 0 {
-				r.repairs(n, "a page zeroed", fmt.Sprintf("%s, sector %d", s.File, at), from, used, func(m *vfs.Mem) {
+				r.repairs(n, "a page zeroed", fmt.Sprintf("%s, sector %d", s.File, at), from, used, func(m *memfs.FS) {
 					m.Corrupt(s.File, func(p []byte) []byte { clear(p[at*sectorSize : at*sectorSize+pageSize]); return p })
 				})
 			}
 			for i := at * sectorSize; i < (at+1)*sectorSize; i += 23 * stride {
-				r.repairs(n, "bit flip", fmt.Sprintf("%s, byte %d", s.File, i), from, used, func(m *vfs.Mem) {
+				r.repairs(n, "bit flip", fmt.Sprintf("%s, byte %d", s.File, i), from, used, func(m *memfs.FS) {
 					m.Corrupt(s.File, func(p []byte) []byte { p[i] ^= 1 << (i % 8); return p })
 				})
 			}
 		}
-		r.repairs(n, "a file truncated by half", s.File, from, used, func(m *vfs.Mem) {
+		r.repairs(n, "a file truncated by half", s.File, from, used, func(m *memfs.FS) {
 			m.Corrupt(s.File, func(p []byte) []byte { return p[:len(p)/2] })
 		})
-		r.repairs(n, "a file lost", s.File, from, used, func(m *vfs.Mem) { m.Remove(s.File) })
+		r.repairs(n, "a file lost", s.File, from, used, func(m *memfs.FS) { m.Remove(s.File) })
 	}
 }
 
@@ -306,7 +307,7 @@ func enumerateRepairOthers(t testing.TB, n *repairTally) {
 	script := []string{"append 1/100", "sync", "append 2/700", "sync", "promise 1", "append 1/40", "sync",
 		"append 1/600 1/300 2/200", "sync"}
 	r := closedRun(t, script, false)
-	peer := newRun(t, vfs.NewMem(), 2, Policy{})
+	peer := newRun(t, memfs.New(), 2, Policy{})
 	peer.ballot = 7
 	if err := peer.play(script); err != nil {
 		t.Fatal(err)
@@ -316,7 +317,7 @@ func enumerateRepairOthers(t testing.TB, n *repairTally) {
 	for name, p := range used {
 		for s := int64(1); s < int64(len(p))/sectorSize; s += (stride + 3) / 4 {
 			r.repairs(n, "a sector zeroed, the others voted otherwise", fmt.Sprintf("%s, sector %d", name, s),
-				[]string{"/peer"}, used, func(m *vfs.Mem) {
+				[]string{"/peer"}, used, func(m *memfs.FS) {
 					m.SetSector(name, s, make([]byte, sectorSize))
 				})
 		}
@@ -336,7 +337,7 @@ func TestRepairEach(t *testing.T) {
 	}
 	var runs []*run
 	for i := range testMembers {
-		r := newRun(t, vfs.NewMem(), testMembers[i], Policy{})
+		r := newRun(t, memfs.New(), testMembers[i], Policy{})
 		for at, line := range script {
 			if line == "sync" && at%3 != i {
 				continue
@@ -353,7 +354,7 @@ func TestRepairEach(t *testing.T) {
 	}
 	const rounds = 20
 	for k := 0; k < rounds; k += stride {
-		damaged := make([]func(m *vfs.Mem), len(runs))
+		damaged := make([]func(m *memfs.FS), len(runs))
 		for i, r := range runs {
 			rep, err := InspectFS(r.m, testDir, nil)
 			if err != nil {
@@ -366,7 +367,7 @@ func TestRepairEach(t *testing.T) {
 				}
 			}
 			at := all[(k+i*rounds/3)%rounds*len(all)/rounds]
-			damaged[i] = func(m *vfs.Mem) { m.SetSector(at.name, at.s, make([]byte, sectorSize)) }
+			damaged[i] = func(m *memfs.FS) { m.SetSector(at.name, at.s, make([]byte, sectorSize)) }
 		}
 		for i, r := range runs {
 			on := &run{m: r.m.Clone(), c: r.c, items: r.items, acked: r.acked, before: r.before}
@@ -412,7 +413,7 @@ func TestRepairCrash(t *testing.T) {
 			}
 			return
 		}
-		m.PowerLoss(vfs.KeepSectors, uint64(at))
+		m.PowerLoss(memfs.KeepSectors, uint64(at))
 		m.CrashAt(0)
 		if _, err := Repair(c); err != nil {
 			t.Fatalf("crash at %d, then: %v", at, err)
@@ -494,9 +495,9 @@ func FuzzRepairFrom(f *testing.F) {
 		on := &run{m: m, c: r.c, items: r.items, acked: r.acked, before: r.before}
 		var n repairTally
 		on.repairs(&n, "hostile", "", []string{"/hostile"}, used,
-			func(m *vfs.Mem) { m.SetSector(segmentFile(4), 2, make([]byte, sectorSize)) })
+			func(m *memfs.FS) { m.SetSector(segmentFile(4), 2, make([]byte, sectorSize)) })
 		on.repairs(&n, "hostile", "", []string{"/hostile"}, used,
-			func(m *vfs.Mem) { m.SetSector(segmentFile(3), 4, make([]byte, sectorSize)) })
+			func(m *memfs.FS) { m.SetSector(segmentFile(3), 4, make([]byte, sectorSize)) })
 		for _, f := range n.faults {
 			t.Error(f)
 		}

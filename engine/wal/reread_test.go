@@ -4,14 +4,14 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // TestReread checks that Reread returns exactly the latest untrimmed votes of the requested Paxos group. It covers
 // votes in older segments, and votes from several Appends that shared one Sync.
 func TestReread(t *testing.T) {
-	l := bootstrapped(t, memConfig(vfs.NewMem()))
+	l := bootstrapped(t, memConfig(memfs.New()))
 	defer l.Close()
 	var want []vote
 	for s := wire.Slot(1); s <= 200; s++ {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -17,7 +18,7 @@ func TestRestartChangesNoWrite(t *testing.T) {
 	const writes = 40
 	// run returns a description of the log after each write, and the contents of its active segment.
 	run := func(policy Policy, restartAt wire.Slot) (states []string, contents [][]byte) {
-		m := vfs.NewMem()
+		m := memfs.New()
 		c := memConfig(m)
 		c.Policy = policy
 		l := bootstrapped(t, c)
@@ -64,7 +65,7 @@ func TestRestartChangesNoWrite(t *testing.T) {
 // was durable. Damage to that earlier write must not pass for a torn tail, which would drop both.
 func TestFirstWriteAfterRestart(t *testing.T) {
 	for _, policy := range []Policy{{Mode: Always}, {Mode: Never}} {
-		m := vfs.NewMem()
+		m := memfs.New()
 		c := memConfig(m)
 		c.Policy = policy
 		l := bootstrapped(t, c)
@@ -76,7 +77,7 @@ func TestFirstWriteAfterRestart(t *testing.T) {
 		if err := l.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		m.PowerLoss(vfs.LoseAll, 0)
+		m.PowerLoss(memfs.LoseAll, 0)
 		if _, slots := reopenClean(t, memConfig(m.Clone())); len(slots) != 2 {
 			t.Errorf("%v: replayed slots %v", policy, slots)
 		}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -24,7 +24,7 @@ type item struct {
 // run executes a script against a log and keeps an exact model of what the log should contain. Replay must always yield
 // the state after some prefix of items, and that prefix must include every acknowledged item.
 type run struct {
-	m *vfs.Mem
+	m *memfs.FS
 	c Config
 	l *Log
 
@@ -50,13 +50,13 @@ type run struct {
 }
 
 // newRun creates a log for the given node on m and returns a run for it.
-func newRun(t testing.TB, m *vfs.Mem, node wire.NodeID, policy Policy) *run {
+func newRun(t testing.TB, m *memfs.FS, node wire.NodeID, policy Policy) *run {
 	t.Helper()
 	return newGrowingRun(t, m, node, policy, segmentBytesMin)
 }
 
 // newGrowingRun is like newRun, but the log's segments grow up to the given size.
-func newGrowingRun(t testing.TB, m *vfs.Mem, node wire.NodeID, policy Policy, size int64) *run {
+func newGrowingRun(t testing.TB, m *memfs.FS, node wire.NodeID, policy Policy, size int64) *run {
 	t.Helper()
 	r := &run{m: m, c: memConfig(m), slots: map[wire.GroupID]wire.Slot{}, asked: map[wire.GroupID]wire.Slot{},
 		ballot: 1}
@@ -352,7 +352,7 @@ func namesFile(err error) error {
 
 // fork returns a new run that continues the test on the reopened log l. The new run's model holds only the first n
 // items, which are the ones that survived the replay.
-func (r *run) fork(m *vfs.Mem, l *Log, c Config, n int) *run {
+func (r *run) fork(m *memfs.FS, l *Log, c Config, n int) *run {
 	f := &run{m: m, c: c, l: l, items: slices.Clone(r.found[:n]), returned: n, acked: n, before: n,
 		ballot: r.ballot + 1, asked: map[wire.GroupID]wire.Slot{}}
 	f.slots = map[wire.GroupID]wire.Slot{1: r.slots[1] + 100, 2: r.slots[2] + 100}
@@ -361,7 +361,7 @@ func (r *run) fork(m *vfs.Mem, l *Log, c Config, n int) *run {
 
 // configOn returns the run's configuration with m as the file system. The salt argument makes the CRC seeds of new
 // segments differ from earlier ones.
-func (r *run) configOn(m *vfs.Mem, salt uint64) Config {
+func (r *run) configOn(m *memfs.FS, salt uint64) Config {
 	c := r.c
 	c.FS = m
 	salt = salt<<20 | 1<<63

@@ -7,13 +7,13 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 )
 
 // tornLog returns a log with a flipped bit in its last acknowledged commit group.
-func tornLog(t *testing.T) (*vfs.Mem, Config) {
+func tornLog(t *testing.T) (*memfs.FS, Config) {
 	t.Helper()
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	smallLog(t, c, 600, 3)
 	offsets, _ := groupsOf(t, m, 1)
@@ -30,7 +30,7 @@ func tornLog(t *testing.T) (*vfs.Mem, Config) {
 // mark, the node would restart with a log that looks intact but has lost votes.
 func TestSuspectBeforeTheCut(t *testing.T) {
 	torn, c := tornLog(t)
-	recovery := func(m *vfs.Mem, c Config) (*Log, error) {
+	recovery := func(m *memfs.FS, c Config) (*Log, error) {
 		c.FS = m
 		l, _, err := openReplay(c)
 		return l, err
@@ -48,7 +48,7 @@ func TestSuspectBeforeTheCut(t *testing.T) {
 	}
 	states := 0
 	for at := 1; at <= ops; at++ {
-		for _, loss := range vfs.Losses() {
+		for _, loss := range memfs.Losses() {
 			for seed := range uint64(4) {
 				m := torn.Clone()
 				m.CrashAt(m.Ops() + at)
@@ -109,7 +109,7 @@ func TestSuspectMark(t *testing.T) {
 			t.Errorf("%s: cleared: %q, %v", what, l.Suspect(), err)
 		}
 		l.Close()
-		d.PowerLoss(vfs.LoseAll, 1)
+		d.PowerLoss(memfs.LoseAll, 1)
 		if l, _, err = openReplay(c); err != nil || l.Suspect() != "" {
 			t.Errorf("%s: after it was cleared: %q, %v", what, l.Suspect(), err)
 		}
@@ -120,7 +120,7 @@ func TestSuspectMark(t *testing.T) {
 // TestSuspectMarkIsHistory checks that Bootstrap refuses a directory that holds only the file named "suspect". That
 // file shows that the node had a log before, and so may have voted.
 func TestSuspectMarkIsHistory(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	c.Bootstrap = true
 	m.WriteFile(filepath.Join(testDir, suspectName), suspectMark{why: "why"}.encode())
@@ -137,7 +137,7 @@ func TestMarkIsDurableOrFails(t *testing.T) {
 		if err := writeSuspect(m, testDir, want); err != nil {
 			t.Fatal(err)
 		}
-		m.PowerLoss(vfs.LoseAll, 0)
+		m.PowerLoss(memfs.LoseAll, 0)
 		failOp(m, "writev", filepath.Join(testDir, suspectName+tmpSuffix), syscall.EIO)
 		if err := writeSuspect(m, testDir, suspectMark{why: "later"}); !errors.Is(err, syscall.EIO) {
 			t.Errorf("a failed write returns %v", err)
@@ -150,9 +150,9 @@ func TestMarkIsDurableOrFails(t *testing.T) {
 
 // TestClearingNoMarkNeedsNoDisk checks that a full disk does not delay the end of a recovery that has left no mark.
 func TestClearingNoMarkNeedsNoDisk(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	l := bootstrapped(t, memConfig(m))
-	m.SetHook(func(vfs.Op) error { return syscall.ENOSPC })
+	m.SetHook(func(memfs.Op) error { return syscall.ENOSPC })
 	if err := l.ClearSuspect(); err != nil {
 		t.Error(err)
 	}
@@ -162,7 +162,7 @@ func TestClearingNoMarkNeedsNoDisk(t *testing.T) {
 func TestMarkOnlyRises(t *testing.T) {
 	const unfinished, damaged = unfinishedLabel + "torn", "rolled back"
 	for _, reasons := range [][]string{{damaged}, {unfinished, damaged}, {damaged, unfinished}} {
-		m := vfs.NewMem()
+		m := memfs.New()
 		l := bootstrapped(t, memConfig(m))
 		for _, why := range reasons {
 			if err := l.MarkSuspect(why); err != nil {

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/wire"
 	"go.uber.org/atomic"
 )
@@ -32,7 +32,7 @@ func fill(t testing.TB, l *Log, g wire.GroupID, slot wire.Slot, id uint64) wire.
 // TestPromisesOutliveTheirSegments checks that a promise, whether explicit or implied by a vote, survives the reuse of
 // its segment. Otherwise a restarted node could vote at a lower ballot, and two values could be chosen in one slot.
 func TestPromisesOutliveTheirSegments(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	l := bootstrapped(t, memConfig(m))
 	high := wire.NewBallot(7, 3)
 	recs := []wire.Record{
@@ -66,7 +66,7 @@ func TestPromisesOutliveTheirSegments(t *testing.T) {
 // trimmed. Otherwise a restarted node could vote there at a lower ballot. It also checks that single-slot promises and
 // votes do not turn into a promise for all slots.
 func TestSlotPromisesKeepTheirSegments(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	l := bootstrapped(t, memConfig(m))
 	high := wire.NewBallot(7, 3)
 	vote := acceptRecord(2, 9, high+1, 10)
@@ -103,7 +103,7 @@ func TestSlotPromisesKeepTheirSegments(t *testing.T) {
 // TestTrimKeepsWhatAGroupNeeds checks that trimming one Paxos group never frees a segment that holds another group's
 // untrimmed votes, and that segments are freed oldest first.
 func TestTrimKeepsWhatAGroupNeeds(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	l := bootstrapped(t, memConfig(m))
 	defer l.Close()
 	slot1 := fill(t, l, 1, 1, 3)    // Group 1 fills segments 1 and 2, and starts segment 3.
@@ -138,7 +138,7 @@ func TestTrimKeepsWhatAGroupNeeds(t *testing.T) {
 // TestDiskIsBounded trims the log after every two segments, and checks that the number of files stays within the
 // configured limit.
 func TestDiskIsBounded(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	l := bootstrapped(t, c)
 	slot := wire.Slot(1)
@@ -164,10 +164,10 @@ func TestDiskIsBounded(t *testing.T) {
 // TestLeftoversAreTakenOver stops the process after Trim has declared segments obsolete but before it has renamed their
 // files. The next start must reuse or remove those files, along with existing spares of any size.
 func TestLeftoversAreTakenOver(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	l := bootstrapped(t, memConfig(m))
 	slot := fill(t, l, 1, 1, 4)
-	m.SetHook(func(op vfs.Op) error {
+	m.SetHook(func(op memfs.Op) error {
 		if op.Kind == "rename" || op.Kind == "remove" {
 			return syscall.EIO
 		}
@@ -205,7 +205,7 @@ func TestLeftoversAreTakenOver(t *testing.T) {
 // TestSparesInBackground rotates and trims repeatedly with the background goroutine enabled. It checks that obsolete
 // segments are recycled, and that Close leaves a valid log at whatever point it interrupts that goroutine.
 func TestSparesInBackground(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	c.Foreground = false
 	l := bootstrapped(t, c)
@@ -243,7 +243,7 @@ func TestFullDisk(t *testing.T) {
 }
 
 func fullDisk(t *testing.T, foreground bool, kind string) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	c.Foreground = foreground
 	l := bootstrapped(t, c)
@@ -281,7 +281,7 @@ func fullDisk(t *testing.T, foreground bool, kind string) {
 		}
 	}
 	var refused atomic.Int32 // atomic, because the background goroutine also triggers the hook
-	m.SetHook(func(op vfs.Op) error {
+	m.SetHook(func(op memfs.Op) error {
 		if op.Kind == kind {
 			refused.Add(1)
 			return syscall.ENOSPC
@@ -314,7 +314,7 @@ func fullDisk(t *testing.T, foreground bool, kind string) {
 		t.Errorf("in segment %d: %v", l.active.id, l.Err())
 	}
 	l.Close()
-	m.PowerLoss(vfs.LoseAll, 1)
+	m.PowerLoss(memfs.LoseAll, 1)
 	l, r, err := openReplay(c)
 	if err != nil || !slices.Equal(slotsOf(r.votes), slotRange(1, acked)) || kind == "writev" && r.trimmed[1] != 2 {
 		t.Fatalf("restart: want slots 1 to %d: %+v, %v", acked, r, err)
@@ -325,7 +325,7 @@ func fullDisk(t *testing.T, foreground bool, kind string) {
 // TestTrimAfterRestart checks that Replay restores the information about which Paxos groups need each segment.
 // Otherwise, after a restart, trimming one group could free a segment that holds another group's votes.
 func TestTrimAfterRestart(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	l := bootstrapped(t, memConfig(m))
 	appendVotes(t, l, 100, 1) // group 1 votes in segment 1, which is still active at the restart
 	mustSync(t, l)
@@ -358,7 +358,7 @@ func TestTrimAfterRestart(t *testing.T) {
 // TestTrimEndsItsCommitGroup checks that no write after a trim extends the trim record's commit group. Extending
 // takes two writes, so a kill between them would tear the log's tail although no power was lost.
 func TestTrimEndsItsCommitGroup(t *testing.T) {
-	l := bootstrapped(t, memConfig(vfs.NewMem()))
+	l := bootstrapped(t, memConfig(memfs.New()))
 	defer l.Close()
 	slot := fill(t, l, 1, 1, 2)
 	before := l.stats.groups.Load()

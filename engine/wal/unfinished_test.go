@@ -12,22 +12,23 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
 // killAt makes the nth point at which a kill can interrupt a write the end of the process. Such a point precedes each page
 // of a write. The result reports whether the point was reached.
-func killAt(m *vfs.Mem, n int) (killed *bool) {
+func killAt(m *memfs.FS, n int) (killed *bool) {
 	killed = new(bool)
-	m.SetHook(func(op vfs.Op) error {
+	m.SetHook(func(op memfs.Op) error {
 		if *killed {
 			return syscall.EIO
 		}
 		for done := int64(0); op.Kind == "writev" && done < op.Len; done = alignUp(op.Off+done+1, pageSize) - op.Off {
 			if n--; n < 0 {
 				*killed = true
-				return &vfs.PartialError{Bytes: done, Err: syscall.EIO}
+				return &memfs.PartialError{Bytes: done, Err: syscall.EIO}
 			}
 		}
 		return nil
@@ -46,7 +47,7 @@ func TestKillLeavesNoTornTail(t *testing.T) {
 
 func enumerateKills(t testing.TB, all *tally) {
 	for first := 0; ; first++ {
-		r := newRun(t, vfs.NewMem(), 1, Policy{})
+		r := newRun(t, memfs.New(), 1, Policy{})
 		killed := killAt(r.m, first)
 		if r.play(fixedScript); !*killed {
 			return
@@ -59,7 +60,7 @@ func enumerateKills(t testing.TB, all *tally) {
 			m.Reboot()
 			f := *r
 			f.m = m
-			f.replayed(all, "killed twice", fmt.Sprint("kills at ", first, " and ", second), func(*vfs.Mem) {}, complete)
+			f.replayed(all, "killed twice", fmt.Sprint("kills at ", first, " and ", second), func(*memfs.FS) {}, complete)
 		}
 	}
 }
@@ -73,14 +74,14 @@ func TestLostHeaderIsRestored(t *testing.T) {
 }
 
 func testLostHeader(t *testing.T, size int, policy Policy) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	c.SegmentBytes, c.FirstBytes = 64<<10, 64<<10
 	c.Policy = policy
 	l := bootstrapped(t, c)
-	m.SetHook(func(op vfs.Op) error {
+	m.SetHook(func(op memfs.Op) error {
 		if op.Kind == "writev" && op.Len == sectorSize {
-			return vfs.ErrLie
+			return memfs.ErrLie
 		}
 		return nil
 	})
@@ -89,7 +90,7 @@ func testLostHeader(t *testing.T, size int, policy Policy) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		m.PowerLoss(vfs.LoseAll, 0)
+		m.PowerLoss(memfs.LoseAll, 0)
 		if _, slots := reopenClean(t, c); len(slots) != 2 {
 			t.Errorf("replayed slots %v", slots)
 		}
@@ -99,14 +100,14 @@ func testLostHeader(t *testing.T, size int, policy Policy) {
 // TestPowerLossesInARow tears write after write in a log that an older build has filled, and so has no sector tables.
 // Neither those files nor the remains of one write may make a later one look like damage.
 func TestPowerLossesInARow(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	c.SegmentBytes, c.FirstBytes = 256<<10, 256<<10
 	l := bootstrapped(t, c)
 	for slot := range wire.Slot(600) {
 		appendVotes(t, l, 40_000, slot+1)
 		if slot >= 20 {
-			m.PowerLoss(vfs.KeepSectors, uint64(slot))
+			m.PowerLoss(memfs.KeepSectors, uint64(slot))
 			if slot == 20 {
 				names, _ := m.List(c.Dir)
 				for _, name := range slices.DeleteFunc(names, func(n string) bool { return filepath.Ext(n) != walSuffix }) {
@@ -134,7 +135,7 @@ func TestDamageIsNotUnfinished(t *testing.T) {
 	rng := rand.NewChaCha8([32]byte{})
 	for _, reused := range []bool{false, true} {
 		for _, zeros := range []bool{false, true} {
-			m := vfs.NewMem()
+			m := memfs.New()
 			c := memConfig(m)
 			l, slot := bootstrapped(t, c), wire.Slot(0)
 			for ; reused && (l.Stats().Recycled < 2 || l.active.pos > pageSize); slot++ {
@@ -192,7 +193,7 @@ func TestSampleWithSectorTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer sample.Close()
-	m := vfs.NewMem()
+	m := memfs.New()
 	if err := m.MkdirAll(testDir); err != nil {
 		t.Fatal(err)
 	}
@@ -242,7 +243,7 @@ func TestWhichSpareHasATable(t *testing.T) {
 		"unreadable start":       {bad: []int64{0}},
 		"unreadable table":       {bad: []int64{tableStart(size)}},
 	} {
-		m, p := vfs.NewMem(), make([]byte, size)
+		m, p := memfs.New(), make([]byte, size)
 		if c.used {
 			p[0] = 1
 		}
@@ -263,7 +264,7 @@ func TestWhichSpareHasATable(t *testing.T) {
 // holds zeros, which look as if the write had not reached them. They must not excuse damage to another record.
 func TestOnlyTheFirstBadRecordCounts(t *testing.T) {
 	const size = 3 * sectorSize // of a record; the first one shares it with the header of the write
-	m := vfs.NewMem()
+	m := memfs.New()
 	l := bootstrapped(t, memConfig(m))
 	start := l.active.pos
 	sample := acceptRecord(1, 1, 1, size)

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
@@ -32,7 +33,7 @@ func smallLog(t testing.TB, c Config, size int, n wire.Slot) {
 func segmentFile(id uint64) string { return filepath.Join(testDir, segmentName(id)) }
 
 // groupsOf returns the offsets of the commit groups in segment id, and the offset after the last one.
-func groupsOf(t testing.TB, m *vfs.Mem, id uint64) (offsets []int64, end int64) {
+func groupsOf(t testing.TB, m *memfs.FS, id uint64) (offsets []int64, end int64) {
 	t.Helper()
 	w, err := openWalker(m, segmentFile(id), id, Identity{Cluster: testCluster, Node: 1}, nil)
 	if err != nil {
@@ -64,7 +65,7 @@ func wantCorrupt(t *testing.T, err error, file string) {
 // silently. Replay must refuse the log, lose nothing, or lose only the last commit group and report a torn tail.
 func TestEveryByteFlipped(t *testing.T) {
 	testutil.Long(t)
-	m := vfs.NewMem()
+	m := memfs.New()
 	const votes = 10
 	smallLog(t, memConfig(m), 700, votes)
 	last, end := groupsOf(t, m, 2)
@@ -107,7 +108,7 @@ func TestEveryByteFlipped(t *testing.T) {
 // TestZeroedSectors zeroes each used sector in turn (docs/reference/faults.md F18). Zeros must not be mistaken for the
 // end of the log if a commit group follows them.
 func TestZeroedSectors(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	smallLog(t, memConfig(m), 300, 6)
 	groups, end := groupsOf(t, m, 1)
 	final := groups[len(groups)-1]
@@ -134,14 +135,14 @@ func TestZeroedSectors(t *testing.T) {
 // The test also erases only the marker. Replay must report an incomplete write in that case too, because a missing
 // marker may be the only sign of lost records.
 func TestEndMark(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	smallLog(t, memConfig(m), 100, 5)
 	groups, end := groupsOf(t, m, 1)
 	final := groups[len(groups)-1]
 	if end-final != sectorSize {
 		t.Fatalf("the last group takes %d bytes", end-final)
 	}
-	before := vfs.NewMem()
+	before := memfs.New()
 	smallLog(t, memConfig(before), 100, 4)
 	old, err := vfs.ReadFile(before, segmentFile(1))
 	if err != nil {
@@ -177,7 +178,7 @@ func TestEndMark(t *testing.T) {
 // TestLyingLength checks that Replay refuses a log in which a commit group in the middle has a wrong length, even if
 // its header's CRC is valid. Trusting the length could skip later commit groups or end the log early.
 func TestLyingLength(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	smallLog(t, memConfig(m), 300, 6)
 	groups, _ := groupsOf(t, m, 1)
 	for _, length := range []uint32{0, 1, 400, 1 << 20, 1<<31 - 1, 1<<32 - 1} {
@@ -209,7 +210,7 @@ func TestLyingLength(t *testing.T) {
 // TestTruncated checks that Replay refuses a segment file that was truncated or extended. A crash cannot cause either,
 // because a segment has its final size before it gets its name.
 func TestTruncated(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	smallLog(t, memConfig(m), 300, 4)
 	for size := 0; size <= segmentBytesMin+sectorSize; size += sectorSize / 2 {
 		if size == segmentBytesMin {
@@ -229,7 +230,7 @@ func TestTruncated(t *testing.T) {
 // which makes the old B a valid successor of A. If Replay had not overwritten B with zeros, a power loss could bring
 // B's record back.
 func TestTornTailIsNeverReadAgain(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	c.Policy = Policy{Mode: Never}
 	l := bootstrapped(t, c)
@@ -241,7 +242,7 @@ func TestTornTailIsNeverReadAgain(t *testing.T) {
 	appendVotes(t, l, 100, 2)
 	behind := l.active.pos
 	appendVotes(t, l, 100, 3)
-	m.PowerLoss(vfs.LoseNone, 0)
+	m.PowerLoss(memfs.LoseNone, 0)
 	m.Corrupt(segmentFile(1), func(p []byte) []byte { clear(p[lost:behind]); return p })
 
 	l, r, err := openReplay(c)
@@ -264,7 +265,7 @@ func TestTornTailIsNeverReadAgain(t *testing.T) {
 	if err := l.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	m.PowerLoss(vfs.LoseAll, 0)
+	m.PowerLoss(memfs.LoseAll, 0)
 	m.Corrupt(segmentFile(1), func(p []byte) []byte { copy(p[behind:], left); return p })
 	l, r, err = openReplay(c)
 	if err != nil || !slices.Equal(slotsOf(r.votes), []wire.Slot{1, 2}) {
@@ -276,7 +277,7 @@ func TestTornTailIsNeverReadAgain(t *testing.T) {
 // TestStaleGroupDoesNotFollow copies an earlier commit group of the same segment to the end of the log, as a
 // misdirected write would. Replay must refuse the log instead of reading the copy as the next commit group.
 func TestStaleGroupDoesNotFollow(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	smallLog(t, memConfig(m), 100, 5)
 	groups, end := groupsOf(t, m, 1)
 	for i := range groups {
@@ -293,7 +294,7 @@ func TestStaleGroupDoesNotFollow(t *testing.T) {
 // TestRecycledSegmentIsBlank checks that Replay ignores old data in a reused segment file, even if the old commit
 // groups lie exactly where new ones would start.
 func TestRecycledSegmentIsBlank(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	l := bootstrapped(t, c)
 	slot := wire.Slot(0)
@@ -337,7 +338,7 @@ func TestRecycledSegmentIsBlank(t *testing.T) {
 // TestRefusalChangesNothing checks that Replay does not modify a log that it refuses, so that the log can still be
 // repaired.
 func TestRefusalChangesNothing(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	smallLog(t, memConfig(m), 300, 6)
 	groups, _ := groupsOf(t, m, 1)
 	m.Corrupt(segmentFile(1), func(p []byte) []byte { p[groups[3]+80] ^= 1; return p })
@@ -354,7 +355,7 @@ func TestRefusalChangesNothing(t *testing.T) {
 // instead of treating the damage as an incomplete write. That commit group was synced when the segment was created, and
 // may hold the only copy of earlier promises.
 func TestOpeningGroupDamaged(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	l := bootstrapped(t, memConfig(m))
 	appendVotes(t, l, 100, 1)
 	if err := l.rotate(10); err != nil {
@@ -407,7 +408,7 @@ func TestGroupIsBoundToItsPlace(t *testing.T) {
 // This could happen if the disk reverted some sectors to older content. Replay must refuse the log, and only that CRC
 // can reveal the problem.
 func TestChainDecides(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	smallLog(t, memConfig(m), 100, 3)
 	groups, end := groupsOf(t, m, 1)
 	for _, prev := range []uint32{0, 1} { // Try the correct predecessor CRC, then one with a flipped bit.
@@ -441,12 +442,12 @@ func TestChainDecides(t *testing.T) {
 // lacks its seal, the closing header that states that a next segment exists. Replay must write the seal, because
 // otherwise a later loss of the new segment would go unnoticed.
 func TestRotationIsFinished(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	l := bootstrapped(t, memConfig(m))
 	appendVotes(t, l, 100, 1)
 	mustSync(t, l)
 	seal := l.active.pos
-	m.SetHook(func(op vfs.Op) error {
+	m.SetHook(func(op memfs.Op) error {
 		if op.Kind == "writev" && op.Off == seal {
 			return syscall.EIO
 		}
@@ -455,14 +456,14 @@ func TestRotationIsFinished(t *testing.T) {
 	if err := l.rotate(10); !errors.Is(err, syscall.EIO) {
 		t.Fatalf("rotate: %v", err)
 	}
-	m.PowerLoss(vfs.LoseAll, 0)
+	m.PowerLoss(memfs.LoseAll, 0)
 	l, _, err := openReplay(memConfig(m))
 	if err != nil || l.active.id != 2 {
 		t.Fatalf("recovery: %v", err)
 	}
 	appendVotes(t, l, 100, 2)
 	mustSync(t, l)
-	m.PowerLoss(vfs.LoseAll, 0)
+	m.PowerLoss(memfs.LoseAll, 0)
 	if err := m.Remove(segmentFile(2)); err != nil {
 		t.Fatal(err)
 	}
@@ -475,7 +476,7 @@ func TestRotationIsFinished(t *testing.T) {
 // padding after the records. Otherwise a power loss would expose the file's old data there, and the log would appear to
 // end with an incomplete write.
 func TestRecoveryAfterFailedSync(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.New()
 	c := memConfig(m)
 	c.SegmentBytes = 4 * pageSize
 	l := bootstrapped(t, c)
@@ -487,7 +488,7 @@ func TestRecoveryAfterFailedSync(t *testing.T) {
 	if l.Stats().Recycled == 0 || l.active.pos > 2*pageSize {
 		t.Fatalf("no segment was reused, or is full at %d", l.active.pos)
 	}
-	m.SetHook(func(op vfs.Op) error {
+	m.SetHook(func(op memfs.Op) error {
 		if op.Kind == "datasync" {
 			return syscall.EIO
 		}
@@ -503,6 +504,6 @@ func TestRecoveryAfterFailedSync(t *testing.T) {
 		if err != nil || again.Verdict().Torn || r.votes[len(r.votes)-1].slot != slot {
 			t.Fatalf("%s: %v, %+v", what, err, again.Verdict())
 		}
-		m.PowerLoss(vfs.LoseAll, 0)
+		m.PowerLoss(memfs.LoseAll, 0)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -101,7 +102,7 @@ func TestNewerVersion(t *testing.T) {
 }
 
 // contents returns the names and contents of all files except the lock file, as one string.
-func contents(t *testing.T, m *vfs.Mem) string {
+func contents(t *testing.T, m *memfs.FS) string {
 	t.Helper()
 	names, err := m.List(testDir)
 	if err != nil {

@@ -251,7 +251,7 @@ var names = [bugs]string{
 	"repair takes what fits by its length",
 	"founders counted, not members", "log records have the network's version", "session ids alike in two foundings",
 	"memory given for a length on the wire",
-	"incarnation ignored", "lease without drift", "ballots left out by a healed node are used after a restart",
+	"incarnation ignored", "lease without drift",
 	"restarted node votes before others have told what they saw of it", "vote is no promise to who asks what was seen",
 	"promise from before a healing counts", "read confirmed by answers to an earlier leadership",
 	"read rounds go on from an earlier leadership",

@@ -13,6 +13,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
@@ -118,7 +119,7 @@ func newFixture(t *testing.T, size int, c Config) *fixture {
 	c.Nodes = []wire.NodeID{1, 2, 3}[:size]
 	c.RecoveryQuorum = size - 1
 	if c.FS == nil {
-		c.FS = vfs.NewMem()
+		c.FS = memfs.New()
 		c.Dir = "/data"
 		f.must(c.FS.MkdirAll(c.Dir))
 	}

@@ -17,12 +17,12 @@ import (
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -33,7 +33,7 @@ import (
 type testDir struct {
 	Settings
 	t   *testing.T
-	mem *vfs.Mem
+	mem *memfs.FS
 
 	stores map[wire.GroupID]api.StateMachine // the other groups keep their state in memory
 	reason string                            // the result of Host.RecoveryReason
@@ -41,7 +41,7 @@ type testDir struct {
 
 // newTestDir returns an empty directory for a cluster of the given size.
 func newTestDir(t *testing.T, size wire.NodeID) *testDir {
-	d := &testDir{t: t, mem: vfs.NewMem(), stores: map[wire.GroupID]api.StateMachine{}}
+	d := &testDir{t: t, mem: memfs.New(), stores: map[wire.GroupID]api.StateMachine{}}
 	d.Settings = Settings{Dir: t.TempDir(), FS: d.mem, Node: 1, Cluster: 7, Groups: 1, Members: map[wire.NodeID]string{}}
 	for id := range size {
 		d.Members[id+1] = ""
@@ -264,7 +264,7 @@ func TestUnwrittenSettings(t *testing.T) {
 		if !c.l.Bootstrap {
 			d.bootstrap()
 		}
-		d.mem.SetHook(func(op vfs.Op) error {
+		d.mem.SetHook(func(op memfs.Op) error {
 			if op.Kind == "writev" && strings.Contains(filepath.Base(op.Name), "descriptor") {
 				return c.err
 			}
@@ -969,7 +969,7 @@ func TestStartTrimsOnAFullDisk(t *testing.T) {
 	d.must(err)
 	defer log.Close()
 	l.Groups, l.groups = 0, []loadedGroup{{state: paxos.NewState(5), slot: 5, trimmed: 5}} // so that Trim must write
-	d.mem.SetHook(func(op vfs.Op) error {
+	d.mem.SetHook(func(op memfs.Op) error {
 		if op.Kind == "writev" {
 			return syscall.ENOSPC
 		}
@@ -1115,7 +1115,7 @@ func TestPlanSeesAnyStore(t *testing.T) {
 	a.bootstrap().append(recordOf(wire.KindAccept, 1, 1, 1, 0, emptyBatch()))
 	b.bootstrap().append(recordOf(wire.KindAccept, 1, 1, 1, 0, emptyBatch()))
 	a.mem.WriteFile(filepath.Join(a.StoreDir(1), "db"), []byte("state"))
-	mems := map[string]*vfs.Mem{a.Dir: a.mem, b.Dir: b.mem}
+	mems := map[string]*memfs.FS{a.Dir: a.mem, b.Dir: b.mem}
 	sys := System{Files: func(dir string) (wal.FS, snapshot.FS) { return mems[dir], nil }}
 	p := sys.newRefounding(api.RefoundConfig{From: []string{a.Dir, b.Dir}})
 	defer p.Close()

@@ -12,11 +12,11 @@ import (
 
 	"github.com/paxbench/paxbench/engine/api"
 	"github.com/paxbench/paxbench/engine/internal/identity"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -163,7 +163,7 @@ func (d *testDir) hasAside(dir string) bool {
 
 // fail makes one kind of operation on a file of the log or a store return err.
 func (d *testDir) fail(kind, path string, err error) {
-	d.mem.SetHook(func(op vfs.Op) error {
+	d.mem.SetHook(func(op memfs.Op) error {
 		if op.Kind == kind && op.Name == path {
 			return err
 		}
@@ -198,7 +198,7 @@ func (d *testDir) holdLog() {
 
 // bootedFS is a Machine.
 type bootedFS struct {
-	*vfs.Mem
+	*memfs.FS
 	boot string
 }
 

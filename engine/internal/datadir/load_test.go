@@ -7,10 +7,10 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/snapshot"
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -46,7 +46,7 @@ func start(s Settings, l Loader) (recovering bool, err error) {
 // TestKindsOfStart takes one directory through a series of starts. A node must never vote from an empty directory
 // unless it is new, or from a directory that was made for other settings.
 func TestKindsOfStart(t *testing.T) {
-	s := Settings{Dir: t.TempDir(), FS: vfs.NewMem(), Node: 1, Cluster: 7, Groups: 2, GroupsFixed: true,
+	s := Settings{Dir: t.TempDir(), FS: memfs.New(), Node: 1, Cluster: 7, Groups: 2, GroupsFixed: true,
 		Members: map[wire.NodeID]string{1: "", 2: "", 3: ""}}
 	if _, err := start(s, Loader{}); !errors.Is(err, wal.ErrNotBootstrapped) {
 		t.Errorf("an empty directory: %v", err)

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -76,7 +76,7 @@ func TestHistoryOfAnyGroup(t *testing.T) {
 		"store":            func(d *testDir, g wire.GroupID) { d.addStore(g, nil) },
 	} {
 		inEachGroup(t, name, func(t *testing.T, d *testDir, g wire.GroupID) {
-			d.mem = vfs.NewMem()
+			d.mem = memfs.New()
 			d.FS = d.mem
 			leave(d, g)
 			if err := d.start(Loader{Bootstrap: true}).err; !errors.Is(err, wal.ErrHistory) {

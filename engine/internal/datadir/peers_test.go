@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/internal/identity"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -57,7 +57,7 @@ func TestOnlyItsOwnLogIsRecorded(t *testing.T) {
 		"":                {FS: d.FS, Cluster: 7, Node: 1},
 		"another node":    {FS: d.FS, Cluster: 7, Node: 2},
 		"another cluster": {FS: d.FS, Cluster: 8, Node: 1},
-		"no log":          {FS: vfs.NewMem()},
+		"no log":          {FS: memfs.New()},
 	} {
 		c.Dir = d.Dir
 		if got, ok := c.Logged(); ok != (name == "") || ok != (len(got.Members) == 3) {

@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -79,13 +79,13 @@ func TestRejoinReplacesAnUnusableLog(t *testing.T) {
 	for name, lose := range map[string]func(*testDir){
 		"corrupt":      (*testDir).corruptLog,
 		"no identity":  func(d *testDir) { d.must(d.mem.Remove(filepath.Join(d.WALDir(), "identity"))) },
-		"no directory": func(d *testDir) { d.FS = vfs.NewMem() },
+		"no directory": func(d *testDir) { d.FS = memfs.New() },
 		"only a checkpoint": func(d *testDir) {
 			d.FS = nil
 			d.snapshot(snapshotter.Checkpoints(nil), 1, 5, 0)
 		},
 		"empty directory": func(d *testDir) {
-			d.FS = vfs.NewMem()
+			d.FS = memfs.New()
 			d.must(d.FS.MkdirAll(d.WALDir()))
 		},
 	} {

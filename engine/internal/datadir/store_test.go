@@ -12,9 +12,9 @@ import (
 	"testing"
 
 	"github.com/paxbench/paxbench/engine/api"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/internal/snapshotter"
 	"github.com/paxbench/paxbench/engine/snapshot"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -57,7 +57,7 @@ func TestWhichStoreIsTrusted(t *testing.T) {
 
 // TestStoreStaysAside checks that a power loss does not bring back a store that a rejoin has moved aside.
 func TestStoreStaysAside(t *testing.T) {
-	mem := vfs.NewMem()
+	mem := memfs.New()
 	l := Loader{Settings: Settings{Dir: "/data", FS: mem}}
 	if err := mem.MkdirAll(l.StoreDir(1)); err != nil {
 		t.Fatal(err)
@@ -66,7 +66,7 @@ func TestStoreStaysAside(t *testing.T) {
 	if err := l.moveAside(1); err != nil {
 		t.Fatal(err)
 	}
-	mem.PowerLoss(vfs.LoseAll, 1)
+	mem.PowerLoss(memfs.LoseAll, 1)
 	if names, err := l.storeFiles(1); len(names) > 0 || err != nil {
 		t.Errorf("the store has the files %v: %v", names, err)
 	}

@@ -11,9 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -52,7 +52,7 @@ func TestLogIsKeptWithoutIntactQuorum(t *testing.T) {
 			peers[fmt.Sprint(id)] = &peerWelcome{Founding: fmt.Sprintf("%016x", 0), Node: id, Leader: 2, Forwards: id != 2,
 				Members: map[wire.NodeID]string{1: "1", 2: "2", 3: "3", 4: "4", 5: "5"}}
 		}
-		l := &Loader{Settings: Settings{Dir: "dir", FS: vfs.NewMem(), Node: 1}, Greeter: peers}
+		l := &Loader{Settings: Settings{Dir: "dir", FS: memfs.New(), Node: 1}, Greeter: peers}
 		change(l, peers)
 		if got := l.awaitWelcomes([]string{"2"}, l.haveRecoveryQuorum); got != (name == "") {
 			t.Errorf("%q: gives up its log: %v", name, got)

@@ -1,4 +1,4 @@
-// Package duty holds a node's small periodic jobs, and defines what any duty sees of its node. A duty is work beside the
+// Package duty holds a node's small duties, and defines what any duty sees of its node. A duty is work beside the
 // path of a command, such as watching a certificate. Larger ones have a package each, and engine/duties.go lists them all.
 package duty
 

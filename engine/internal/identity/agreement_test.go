@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/feature"
@@ -210,7 +211,7 @@ func TestRecoveringNodeIsNotAdded(t *testing.T) {
 func TestCopyAfterFirstRunKeepsItsVersion(t *testing.T) {
 	w := newTestNet(t)
 	first := w.start("a", 1, nil, from(NoOrigin))
-	second := w.start("a", 1, copiedDisk{first.disk.(*vfs.Mem)}, from(NoOrigin))
+	second := w.start("a", 1, copiedDisk{first.disk.(*memfs.FS)}, from(NoOrigin))
 	if !second.copied || !second.own.withDescriptor {
 		t.Errorf("copied: %v, with a descriptor: %v", second.copied, second.own.withDescriptor)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/feature"
@@ -20,7 +21,7 @@ import (
 
 // registry returns a Registry that is in the situation.
 func (x *situation) registry() *Registry {
-	disk := vfs.NewMem()
+	disk := memfs.New()
 	if err := disk.MkdirAll("data"); err != nil {
 		panic(err)
 	}
@@ -43,7 +44,7 @@ func (x *situation) registry() *Registry {
 
 // failWrites makes the writes to each file whose name contains part fail.
 func failWrites(b *Registry, part string) {
-	b.c.FS.(*vfs.Mem).SetHook(func(op vfs.Op) error {
+	b.c.FS.(*memfs.FS).SetHook(func(op memfs.Op) error {
 		if op.Kind == "writev" && strings.Contains(op.Name, part) {
 			return syscall.ENOSPC
 		}
@@ -249,7 +250,7 @@ func TestOpenClauses(t *testing.T) {
 	if err := os.WriteFile(home, []byte("1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	disk := w.start("", 1, nil, nil).disk.(*vfs.Mem)
+	disk := w.start("", 1, nil, nil).disk.(*memfs.FS)
 	c := w.start("", 1, disk, nil).c
 	if b, err := Open(c, 9, true); err != nil || b.own.starts != 1 {
 		t.Errorf("a fresh directory keeps its identity: %+v, %v", b.own, err)
@@ -312,7 +313,7 @@ func TestEmptyNodeClauses(t *testing.T) {
 		all((*situation).wipe, peerIs(forgotten)), nil, nil)
 	vary(t, "needs the UUID saved", on(func(b *Registry) bool {
 		fault := error(syscall.EIO)
-		b.c.FS.(*vfs.Mem).SetHook(func(op vfs.Op) (err error) {
+		b.c.FS.(*memfs.FS).SetHook(func(op memfs.Op) (err error) {
 			if op.Kind == "writev" {
 				err, fault = fault, nil
 			}

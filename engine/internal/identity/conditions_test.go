@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -108,7 +108,7 @@ func TestEndOfRecovery(t *testing.T) {
 }
 
 // copiedDisk is a file system on which every directory is a copy.
-type copiedDisk struct{ *vfs.Mem }
+type copiedDisk struct{ *memfs.FS }
 
 func (copiedDisk) IsCopy(string) bool { return true }
 func (copiedDisk) MarkHome(string)    {}
@@ -118,7 +118,7 @@ func (copiedDisk) MarkHome(string)    {}
 func TestWhenACopyIsTrusted(t *testing.T) {
 	for facts := range 8 {
 		c := settled().registry().c
-		c.FS = copiedDisk{c.FS.(*vfs.Mem)}
+		c.FS = copiedDisk{c.FS.(*memfs.FS)}
 		b, err := Open(c, 1, true)
 		if err == nil && facts&1 != 0 {
 			err = b.Doubt(reasonCopy)
@@ -134,7 +134,7 @@ func TestWhenACopyIsTrusted(t *testing.T) {
 		if !b.Copied() || b.trustsCopy != (facts == 7) {
 			t.Errorf("facts %03b: copied: %v, trusted: %v", facts, b.Copied(), b.trustsCopy)
 		}
-		c.FS = c.FS.(copiedDisk).Mem
+		c.FS = c.FS.(copiedDisk).FS
 		if b, err = Open(c, 3, false); err != nil {
 			t.Fatal(err)
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/test/testutil"
@@ -183,7 +184,7 @@ func newModel(t *testing.T, h history, unattended bool) *model {
 }
 
 func (m *model) disk() vfs.FS {
-	disk := vfs.NewMem()
+	disk := memfs.New()
 	if err := disk.MkdirAll("data"); err != nil {
 		m.t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
@@ -162,7 +163,7 @@ func TestCopyWaits(t *testing.T) {
 	for _, older := range []bool{true, false} {
 		w := newTestNet(t)
 		a, b, lagging := w.three()
-		disk := b.disk.(*vfs.Mem).Clone()
+		disk := b.disk.(*memfs.FS).Clone()
 		if older {
 			b = w.start("b", 2, b.disk, nil)
 			b.Voted()
@@ -219,8 +220,8 @@ func TestOnlyOwnClusterDismisses(t *testing.T) {
 func TestStartOnFullDisk(t *testing.T) {
 	w := newTestNet(t)
 	a, b, _ := w.three()
-	disk := b.disk.(*vfs.Mem)
-	disk.SetHook(func(op vfs.Op) error {
+	disk := b.disk.(*memfs.FS)
+	disk.SetHook(func(op memfs.Op) error {
 		if op.Kind == "writev" {
 			return syscall.ENOSPC
 		}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
@@ -32,7 +33,7 @@ func (w *testNet) start(name string, id wire.NodeID, disk vfs.FS, edit func(*Con
 	w.t.Helper()
 	fresh := disk == nil
 	if fresh {
-		disk = vfs.NewMem()
+		disk = memfs.New()
 		if err := disk.MkdirAll("data"); err != nil {
 			w.t.Fatal(err)
 		}
@@ -260,7 +261,7 @@ func TestRestoredNodeIsLate(t *testing.T) {
 	w := newTestNet(t)
 	var n [4]*testNode
 	for id := wire.NodeID(1); id <= 3; id++ {
-		disk := vfs.NewMem()
+		disk := memfs.New()
 		if err := disk.MkdirAll("data"); err != nil {
 			t.Fatal(err)
 		}
@@ -349,7 +350,7 @@ func TestFile(t *testing.T) {
 func TestRecoveredCopyStaysRecovered(t *testing.T) {
 	w := newTestNet(t)
 	a, away, c := w.three()
-	copied := c.disk.(*vfs.Mem).Clone()
+	copied := c.disk.(*memfs.FS).Clone()
 	start := func(disk vfs.FS) *testNode {
 		p := w.start("c", 3, disk, nil)
 		p.Voted()

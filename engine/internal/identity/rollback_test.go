@@ -5,6 +5,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 )
@@ -15,7 +16,7 @@ import (
 func TestFailedStartsDoNotHideRollback(t *testing.T) {
 	w := newTestNet(t)
 	a, b, c := w.three()
-	old := b.disk.(*vfs.Mem).Clone()
+	old := b.disk.(*memfs.FS).Clone()
 	start := func(disk vfs.FS, failures int) {
 		for i := range failures + 1 {
 			b = w.start("b", 2, disk, func(c *Config) { c.Loading = true })
@@ -45,7 +46,7 @@ func TestCopyWithoutUUIDRecovers(t *testing.T) {
 	w := newTestNet(t)
 	a, b, c := w.start("a", 1, nil, nil), w.start("b", 2, nil, nil), w.start("c", 3, nil, nil)
 	w.meet(a, b, c)
-	old := b.disk.(*vfs.Mem).Clone()
+	old := b.disk.(*memfs.FS).Clone()
 	w.bootstrap(a, b, c)
 	for range 3 {
 		b = w.start("b", 2, old, nil)
@@ -117,12 +118,12 @@ func TestRestartsDoNotHideEmptyCopy(t *testing.T) {
 func TestFailedSaveDoesNotHideRollback(t *testing.T) {
 	w := newTestNet(t)
 	a, b, lagging := w.three()
-	old := b.disk.(*vfs.Mem).Clone()
+	old := b.disk.(*memfs.FS).Clone()
 	w.meet(a, w.start("b", 2, b.disk, nil))
 	b = w.start("b", 2, old, func(c *Config) { c.Loading = true })
 	b.Voted()
 	b.Started()
-	old.SetHook(func(vfs.Op) error { return syscall.ENOSPC })
+	old.SetHook(func(memfs.Op) error { return syscall.ENOSPC })
 	if err, _ := w.call(b, a); !errors.Is(err, syscall.ENOSPC) || len(b.recoveries) > 0 ||
 		b.Own().Flags&transport.Suspect != 0 {
 		t.Fatalf("on a full disk: %v, recoveries %q, identity %+v", err, b.recoveries, b.Own())
@@ -143,7 +144,7 @@ func TestRollbackToEmptiedDirectory(t *testing.T) {
 		p.Voted()
 	}
 	b = w.start("b", 2, nil, nil)
-	emptied := b.disk.(*vfs.Mem).Clone()
+	emptied := b.disk.(*memfs.FS).Clone()
 	w.meet(a, b, c)
 	if len(b.recoveries) != 1 {
 		t.Fatalf("recoveries on the empty directory: %q, want one", b.recoveries)

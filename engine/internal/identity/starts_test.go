@@ -4,8 +4,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/transport"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -15,7 +15,7 @@ func TestStartCountJumpsAfterFullDisk(t *testing.T) {
 	for _, c := range []struct{ fullAtEnd, vouched bool }{{}, {fullAtEnd: true}, {vouched: true}} {
 		p := newTestNet(t).start("a", 1, nil, func(config *Config) { config.Vouched = c.vouched })
 		full := true
-		p.disk.(*vfs.Mem).SetHook(func(vfs.Op) error {
+		p.disk.(*memfs.FS).SetHook(func(memfs.Op) error {
 			if full {
 				return syscall.ENOSPC
 			}

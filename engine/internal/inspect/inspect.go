@@ -4,7 +4,6 @@ package inspect
 
 import (
 	"github.com/paxbench/paxbench/engine/internal/admission"
-	"github.com/paxbench/paxbench/engine/internal/checkup"
 	"github.com/paxbench/paxbench/engine/internal/datadir"
 	"github.com/paxbench/paxbench/engine/internal/duty"
 	"github.com/paxbench/paxbench/engine/internal/flow"
@@ -40,7 +39,7 @@ type Node struct {
 	WAL       *wal.Log
 	Gate      *pacing.Gate
 	Addrs     *membership.AddressBook
-	Checkup   *checkup.Checkup
+	Checkup   *duty.Checkup
 	Sponsor   *membership.Sponsor
 	Waiting   *headroom.LogWait
 }

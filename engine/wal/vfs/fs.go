@@ -2,8 +2,7 @@
 // interface has only the operations that the log needs, and each one states when its effect becomes durable. This lets
 // a simulator replace the disk and lose exactly the data that a real disk may lose.
 //
-// OS returns the real file system. Mem is an in-memory file system that distinguishes synced from unsynced data and can
-// crash at any operation.
+// OS returns the real file system.
 package vfs
 
 import (

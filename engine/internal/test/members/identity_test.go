@@ -13,10 +13,10 @@ import (
 
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/internal/admission"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/paxos"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
@@ -385,12 +385,12 @@ func testDivergenceIsAnError(t *testing.T) {
 // TestUpgradeOnFullDisk starts a node on a directory that has no descriptor file, as after an upgrade, while the disk
 // is too full to write one. The node must start, and must take part in the cluster once there is space.
 func TestUpgradeOnFullDisk(t *testing.T) {
-	disks := map[wire.NodeID]*vfs.Mem{1: vfs.NewMem(), 2: vfs.NewMem(), 3: vfs.NewMem()}
+	disks := map[wire.NodeID]*memfs.FS{1: memfs.New(), 2: memfs.New(), 3: memfs.New()}
 	c := rig.NewCluster(t, 3, true, func(c *engine.Config) { c.FS = disks[c.Node] })
 	c.AwaitUUID()
 	cfg := c.Halt(3)
 	c.Must(disks[3].Remove(filepath.Join(cfg.Dir, "descriptor")))
-	disks[3].SetHook(func(op vfs.Op) error {
+	disks[3].SetHook(func(op memfs.Op) error {
 		if op.Kind == "writev" && filepath.Dir(op.Name) == cfg.Dir {
 			return syscall.ENOSPC
 		}

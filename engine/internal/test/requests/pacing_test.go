@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/transport"
@@ -68,7 +69,7 @@ func newGridCell(t *testing.T, shape gridShape, roundTrip, sync time.Duration, m
 		c.ElectionTicks = 0
 		c.Prefer = 1
 		c.Groups = shape.groups
-		disk := unevenDisk{vfs.NewMem(), sync, uint64(c.Node)}
+		disk := unevenDisk{memfs.New(), sync, uint64(c.Node)}
 		if slices.Contains(shape.fastDisks, c.Node) {
 			disk.sync /= 10
 		}

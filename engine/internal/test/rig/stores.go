@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/aligned"
@@ -119,7 +120,7 @@ type SlowDisk struct {
 	Extra *aligned.Int64
 }
 
-func NewSlowDisk() SlowDisk { return SlowDisk{vfs.NewMem(), new(aligned.Int64)} }
+func NewSlowDisk() SlowDisk { return SlowDisk{memfs.New(), new(aligned.Int64)} }
 
 type slowFile struct {
 	vfs.File

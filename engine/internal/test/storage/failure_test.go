@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/internal/test/testutil"
@@ -32,7 +32,7 @@ func TestFsyncFailurePoisonsTheNode(t *testing.T) {
 }
 
 func testFsyncFailurePoisonsTheNode(t *testing.T, store func(*engine.Config)) {
-	disks := map[wire.NodeID]*vfs.Mem{1: vfs.NewMem(), 2: vfs.NewMem(), 3: vfs.NewMem()}
+	disks := map[wire.NodeID]*memfs.FS{1: memfs.New(), 2: memfs.New(), 3: memfs.New()}
 	c := rig.NewCluster(t, 3, false, func(c *engine.Config) { store(c); c.FS = disks[c.Node] })
 	c.Propose("before")
 	leader := c.Leader()
@@ -43,7 +43,7 @@ func testFsyncFailurePoisonsTheNode(t *testing.T, store func(*engine.Config)) {
 		return rig.Stages(leader.Group(1)).Loop.SyncBacklog() == 0
 	})
 	var failures atomic.Int32
-	disks[id].SetHook(func(op vfs.Op) error {
+	disks[id].SetHook(func(op memfs.Op) error {
 		if op.Kind == "datasync" && failures.Add(1) == 1 {
 			return syscall.EIO
 		}
@@ -122,9 +122,9 @@ func TestPowerLossOfTheCluster(t *testing.T) {
 }
 
 func testPowerLossOfTheCluster(t *testing.T, store func(*engine.Config)) {
-	for _, loss := range vfs.Losses() {
+	for _, loss := range memfs.Losses() {
 		t.Run(loss.String(), rig.Virtual(func(t *testing.T) {
-			disks := map[wire.NodeID]*vfs.Mem{1: vfs.NewMem(), 2: vfs.NewMem(), 3: vfs.NewMem()}
+			disks := map[wire.NodeID]*memfs.FS{1: memfs.New(), 2: memfs.New(), 3: memfs.New()}
 			c := rig.NewCluster(t, 3, false, func(c *engine.Config) { store(c); c.FS = disks[c.Node] })
 			id := c.OpenSession()
 			var last rig.Outcome
@@ -158,8 +158,8 @@ func testPowerLossOfTheCluster(t *testing.T, store func(*engine.Config)) {
 // report the reason, and it must resume when space is available (docs/reference/faults.md F15).
 func TestFullDisk(t *testing.T) {
 	testutil.Slow(t)
-	fails := func(errno syscall.Errno) func(op vfs.Op) error {
-		return func(op vfs.Op) error {
+	fails := func(errno syscall.Errno) func(op memfs.Op) error {
+		return func(op memfs.Op) error {
 			if op.Kind == "writev" || op.Kind == "preallocate" || op.Kind == "create" {
 				return errno
 			}
@@ -168,7 +168,7 @@ func TestFullDisk(t *testing.T) {
 	}
 	full := fails(syscall.ENOSPC)
 	rig.WithBothStores(t, func(t *testing.T, store func(*engine.Config)) {
-		disks := map[wire.NodeID]*vfs.Mem{1: vfs.NewMem(), 2: vfs.NewMem(), 3: vfs.NewMem()}
+		disks := map[wire.NodeID]*memfs.FS{1: memfs.New(), 2: memfs.New(), 3: memfs.New()}
 		c := rig.NewCluster(t, 3, false, func(c *engine.Config) { store(c); c.FS = disks[c.Node] })
 		c.Propose("before")
 		old := c.Leader()
@@ -200,7 +200,7 @@ func TestFullDisk(t *testing.T) {
 		syscall.ENFILE: engine.ErrTooManyFiles, syscall.ENOMEM: engine.ErrBusy,
 	} {
 		t.Run("one node, "+errno.Error(), rig.Virtual(func(t *testing.T) {
-			disk := vfs.NewMem()
+			disk := memfs.New()
 			c := rig.NewCluster(t, 1, false, func(c *engine.Config) { c.FS = disk })
 			c.Propose("before")
 			n := c.Nodes[1]
@@ -229,7 +229,7 @@ func TestFullDisk(t *testing.T) {
 		}))
 	}
 	t.Run("closed while full", rig.Virtual(func(t *testing.T) {
-		disk := vfs.NewMem()
+		disk := memfs.New()
 		c := rig.NewCluster(t, 1, false, func(c *engine.Config) { c.FS = disk })
 		disk.SetHook(full)
 		n := c.Nodes[1]
@@ -253,10 +253,10 @@ func TestFullDisk(t *testing.T) {
 // it wait. The node must start again with every acknowledged command (docs/reference/faults.md F15).
 func TestFullDiskStopsACommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := vfs.NewMem()
+		disk := memfs.New()
 		c := rig.NewCluster(t, 1, false, func(c *engine.Config) { rig.OnDisk(new(aligned.Int64))(c); c.FS = disk })
 		c.Propose("a")
-		disk.SetHook(func(op vfs.Op) error {
+		disk.SetHook(func(op memfs.Op) error {
 			if op.Kind == "writev" && strings.Contains(op.Name, "tally") {
 				return syscall.ENOSPC
 			}
@@ -285,7 +285,7 @@ func TestAllDisksSlow(t *testing.T) {
 		var delay aligned.Int64
 		c := rig.NewCluster(t, 3, false, func(c *engine.Config) {
 			store(c)
-			c.FS, c.Tick, c.ElectionTicks = rig.SlowDisk{FS: vfs.NewMem(), Extra: &delay}, 0, 0
+			c.FS, c.Tick, c.ElectionTicks = rig.SlowDisk{FS: memfs.New(), Extra: &delay}, 0, 0
 		})
 		c.Propose("a")
 		delay.Store(int64(700 * time.Millisecond))
@@ -351,7 +351,7 @@ func TestPanicInApplyEndsTheProcess(t *testing.T) {
 func TestStartNamesWhatIsMissing(t *testing.T) {
 	for errno, want := range map[syscall.Errno]string{syscall.ENOSPC: "free space", syscall.EDQUOT: "quota",
 		syscall.EMFILE: "ulimit -n"} {
-		disk, dir := vfs.NewMem(), t.TempDir()
+		disk, dir := memfs.New(), t.TempDir()
 		start := func() error {
 			l, err := net.Listen("tcp", "127.0.0.1:0")
 			if err != nil {
@@ -368,7 +368,7 @@ func TestStartNamesWhatIsMissing(t *testing.T) {
 			return err
 		}
 		for _, kind := range []string{"create", "preallocate", "writev"} {
-			disk.SetHook(func(op vfs.Op) error {
+			disk.SetHook(func(op memfs.Op) error {
 				if op.Kind == kind {
 					return errno
 				}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/internal/replica"
 	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
@@ -118,14 +119,14 @@ func TestReplayMeetsReadErrors(t *testing.T) {
 // A node that starts on a full disk cannot vote, but must apply the log that it has.
 func TestReplayOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := vfs.NewMem()
+		disk := memfs.New()
 		c := &replayCluster{Cluster: rig.NewCluster(t, 1, false, func(c *engine.Config) {
 			c.FS = disk
 			*rig.Limits(c) = engine.Limits{TailBytes: replayTail}
 		})}
 		c.write()
 		c.Stop(1)
-		disk.SetHook(func(op vfs.Op) error {
+		disk.SetHook(func(op memfs.Op) error {
 			if op.Kind == "writev" {
 				return syscall.ENOSPC
 			}

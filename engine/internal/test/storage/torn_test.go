@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/wal"
-	"github.com/paxbench/paxbench/engine/wal/vfs"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
@@ -62,9 +62,9 @@ func TestPowerLossDuringLargeWrites(t *testing.T) {
 	}
 	for _, size := range []int{1, 2, 3, 5} {
 		t.Run(fmt.Sprint(size), rig.Virtual(func(t *testing.T) {
-			disks, large, unfinished := map[wire.NodeID]*vfs.Mem{}, strings.Repeat("large", 8000), 0
+			disks, large, unfinished := map[wire.NodeID]*memfs.FS{}, strings.Repeat("large", 8000), 0
 			c := rig.NewCluster(t, size, false, func(c *engine.Config) {
-				disks[c.Node] = cmp.Or(disks[c.Node], vfs.NewMem())
+				disks[c.Node] = cmp.Or(disks[c.Node], memfs.New())
 				c.FS, c.SegmentBytes, c.SnapshotBytes, c.RetainBytes = disks[c.Node], 128<<10, 128<<10, 1
 			})
 			for i := range losses {
@@ -79,9 +79,9 @@ func TestPowerLossDuringLargeWrites(t *testing.T) {
 				}
 				c.Equal(1)
 				for id := range c.Nodes {
-					disks[id].SetHook(func(op vfs.Op) error {
+					disks[id].SetHook(func(op memfs.Op) error {
 						if op.Kind == "datasync" {
-							return vfs.ErrCrashed
+							return memfs.ErrCrashed
 						}
 						return nil
 					})
@@ -94,7 +94,7 @@ func TestPowerLossDuringLargeWrites(t *testing.T) {
 					delete(c.Nodes, id)
 				}
 				for _, id := range ids {
-					disks[id].PowerLoss(vfs.KeepSectors, uint64(i)<<8|uint64(id))
+					disks[id].PowerLoss(memfs.KeepSectors, uint64(i)<<8|uint64(id))
 					if c.Start(id); rig.Parts(c.Nodes[id]).WAL.Verdict().Unfinished {
 						unfinished++
 					}

@@ -1,4 +1,6 @@
-package vfs
+// Package memfs is a file system in memory, for the simulator and for tests. It distinguishes synced from unsynced data,
+// and can crash at any operation.
+package memfs
 
 import (
 	"errors"
@@ -8,9 +10,11 @@ import (
 	"path/filepath"
 	"sort"
 	"sync"
+
+	"github.com/paxbench/paxbench/engine/wal/vfs"
 )
 
-// Mem is an in-memory file system that models what a disk keeps after a crash. It holds two images. Reads and writes
+// FS is an in-memory file system that models what a disk keeps after a crash. It holds two images. Reads and writes
 // use the live image, and only syncs update the durable image. Unsynced changes are kept in order in a journal, and
 // PowerLoss decides which of them reached the disk.
 //
@@ -21,8 +25,8 @@ import (
 // does not make file contents durable. A failed Datasync drops the file's journal entries: reads still see the data,
 // but no later sync makes it durable. Linux treats pages whose write-back failed in the same way.
 //
-// Mem is safe for concurrent use, and is deterministic if it is used from one goroutine.
-type Mem struct {
+// FS is safe for concurrent use, and is deterministic if it is used from one goroutine.
+type FS struct {
 	mu      sync.Mutex
 	epoch   int // incremented by Reboot and PowerLoss to invalidate open handles
 	live    map[string]*inode
@@ -37,7 +41,7 @@ type Mem struct {
 	spare   [][]byte // buffers from completed journal entries, kept for reuse
 }
 
-// spareMax is the maximum number of buffers in Mem.spare.
+// spareMax is the maximum number of buffers in FS.spare.
 const spareMax = 16
 
 // inode holds a file's content. The live and the durable directory entries point to the same inode.
@@ -59,7 +63,7 @@ func (n *inode) write(data []byte, off int64) {
 		n.live, n.liveShared = append([]byte(nil), n.live...), false
 	}
 	n.live = writeAt(n.live, data, off)
-	for s := (off + SectorSize - 1) / SectorSize; (s+1)*SectorSize <= off+int64(len(data)); s++ {
+	for s := (off + vfs.SectorSize - 1) / vfs.SectorSize; (s+1)*vfs.SectorSize <= off+int64(len(data)); s++ {
 		delete(n.bad, s) // a real disk remaps a bad sector when it is fully overwritten
 	}
 }
@@ -97,11 +101,11 @@ type Op struct {
 }
 
 // ErrCrashed is returned by operations at and after the crash point set by CrashAt, and by handles from before a crash.
-var ErrCrashed = errors.New("vfs: crashed")
+var ErrCrashed = errors.New("memfs: crashed")
 
 // A hook returns ErrLie to make an operation report success without doing its job. The data of such a Writev can be
 // read back but never becomes durable. Such a sync does nothing, although a later sync can still make the data durable.
-var ErrLie = errors.New("vfs: operation acknowledged but not performed")
+var ErrLie = errors.New("memfs: operation acknowledged but not performed")
 
 // A hook returns a *PartialError to make Writev or Preallocate process only the first Bytes bytes and then fail with
 // Err.
@@ -115,16 +119,16 @@ func (e *PartialError) Error() string { return fmt.Sprintf("%v after %d bytes", 
 // Unwrap returns the cause.
 func (e *PartialError) Unwrap() error { return e.Err }
 
-// NewMem returns an empty file system.
-func NewMem() *Mem {
-	return &Mem{live: map[string]*inode{}, durable: map[string]*inode{}, dirs: map[string]bool{},
+// New returns an empty file system.
+func New() *FS {
+	return &FS{live: map[string]*inode{}, durable: map[string]*inode{}, dirs: map[string]bool{},
 		locks: map[string]bool{}}
 }
 
 // SetHook installs fn to be called before every operation. If fn returns an error, the operation fails with that error
 // and has no effect (but see ErrLie and PartialError). The hook also sees the read-only operations "list", "open",
 // "openread", "readat" and "lock", which Ops does not count. A nil fn removes the hook.
-func (m *Mem) SetHook(fn func(Op) error) {
+func (m *FS) SetHook(fn func(Op) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.hook = fn
@@ -132,14 +136,14 @@ func (m *Mem) SetHook(fn func(Op) error) {
 
 // CrashAt makes the nth operation from now, and all later ones, fail with ErrCrashed. Counting starts at 1 and includes
 // only operations that modify or sync something. If n is 0, no operation fails.
-func (m *Mem) CrashAt(n int) {
+func (m *FS) CrashAt(n int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.ops, m.crashAt = 0, n
 }
 
 // Ops returns the number of modifying or syncing operations since the last CrashAt, Reboot or PowerLoss.
-func (m *Mem) Ops() int {
+func (m *FS) Ops() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.ops
@@ -147,7 +151,7 @@ func (m *Mem) Ops() int {
 
 // step counts an operation, and returns an error if the crash point or the hook fails it. The hook runs with mu held,
 // so it must not call methods of m.
-func (m *Mem) step(op Op) error {
+func (m *FS) step(op Op) error {
 	m.ops++
 	if m.crashAt > 0 && m.ops >= m.crashAt {
 		return fmt.Errorf("%s %s: %w", op.Kind, op.Name, ErrCrashed)
@@ -156,7 +160,7 @@ func (m *Mem) step(op Op) error {
 }
 
 // callHook passes op to the hook, if there is one, without counting it. The caller must hold mu.
-func (m *Mem) callHook(op Op) error {
+func (m *FS) callHook(op Op) error {
 	if m.hook == nil {
 		return nil
 	}
@@ -166,7 +170,7 @@ func (m *Mem) callHook(op Op) error {
 	return nil
 }
 
-func (m *Mem) MkdirAll(dir string) error {
+func (m *FS) MkdirAll(dir string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err := m.step(Op{Kind: "mkdirall", Name: dir}); err != nil {
@@ -176,7 +180,7 @@ func (m *Mem) MkdirAll(dir string) error {
 	return nil
 }
 
-func (m *Mem) List(dir string) ([]string, error) {
+func (m *FS) List(dir string) ([]string, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	dir = filepath.Clean(dir)
@@ -196,7 +200,7 @@ func (m *Mem) List(dir string) ([]string, error) {
 	return names, nil
 }
 
-func (m *Mem) Create(name string) (File, error) {
+func (m *FS) Create(name string) (vfs.File, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	name = filepath.Clean(name)
@@ -215,7 +219,7 @@ func (m *Mem) Create(name string) (File, error) {
 	return &memFile{m: m, node: n, name: name, epoch: m.epoch}, nil
 }
 
-func (m *Mem) newInode() *inode {
+func (m *FS) newInode() *inode {
 	n := &inode{}
 	if m.history {
 		n.before = map[int64][]byte{}
@@ -223,11 +227,11 @@ func (m *Mem) newInode() *inode {
 	return n
 }
 
-func (m *Mem) Open(name string) (File, error) { return m.open("open", name, false) }
+func (m *FS) Open(name string) (vfs.File, error) { return m.open("open", name, false) }
 
-func (m *Mem) OpenRead(name string) (File, error) { return m.open("openread", name, true) }
+func (m *FS) OpenRead(name string) (vfs.File, error) { return m.open("openread", name, true) }
 
-func (m *Mem) open(kind, name string, readOnly bool) (File, error) {
+func (m *FS) open(kind, name string, readOnly bool) (vfs.File, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	name = filepath.Clean(name)
@@ -241,7 +245,7 @@ func (m *Mem) open(kind, name string, readOnly bool) (File, error) {
 	return &memFile{m: m, node: n, name: name, epoch: m.epoch, readOnly: readOnly}, nil
 }
 
-func (m *Mem) Rename(from, to string) error {
+func (m *FS) Rename(from, to string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	from, to = filepath.Clean(from), filepath.Clean(to)
@@ -261,7 +265,7 @@ func (m *Mem) Rename(from, to string) error {
 	return nil
 }
 
-func (m *Mem) Remove(name string) error {
+func (m *FS) Remove(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	name = filepath.Clean(name)
@@ -276,7 +280,7 @@ func (m *Mem) Remove(name string) error {
 	return nil
 }
 
-func (m *Mem) SyncDir(dir string) error {
+func (m *FS) SyncDir(dir string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	dir = filepath.Clean(dir)
@@ -290,7 +294,7 @@ func (m *Mem) SyncDir(dir string) error {
 }
 
 // persist removes the matching journal entries. If keep is set, it first applies them to the durable image.
-func (m *Mem) persist(match func(*change) bool, keep bool) {
+func (m *FS) persist(match func(*change) bool, keep bool) {
 	rest := m.journal[:0]
 	for i := range m.journal {
 		c := &m.journal[i]
@@ -338,12 +342,12 @@ func writeAt(p, data []byte, off int64) []byte {
 }
 
 type memLock struct {
-	m     *Mem
+	m     *FS
 	name  string
 	epoch int
 }
 
-func (m *Mem) Lock(name string) (io.Closer, error) {
+func (m *FS) Lock(name string) (io.Closer, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	name = filepath.Clean(name)
@@ -351,7 +355,7 @@ func (m *Mem) Lock(name string) (io.Closer, error) {
 		return nil, err
 	}
 	if m.locks[name] {
-		return nil, &LockedError{Name: name}
+		return nil, &vfs.LockedError{Name: name}
 	}
 	m.locks[name] = true
 	return &memLock{m, name, m.epoch}, nil
@@ -367,7 +371,7 @@ func (l *memLock) Close() error {
 }
 
 type memFile struct {
-	m        *Mem
+	m        *FS
 	node     *inode
 	name     string
 	epoch    int
@@ -415,7 +419,7 @@ func (f *memFile) Writev(bufs [][]byte, off int64) error {
 }
 
 // alloc returns an empty buffer with a capacity of at least n bytes.
-func (m *Mem) alloc(n int) []byte {
+func (m *FS) alloc(n int) []byte {
 	if k := len(m.spare); k > 0 {
 		p := m.spare[k-1]
 		m.spare = m.spare[:k-1]

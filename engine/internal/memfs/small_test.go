@@ -1,26 +1,28 @@
-package vfs
+package memfs
 
 import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/paxbench/paxbench/engine/wal/vfs"
 )
 
-// TestReplaceSmall checks that ReplaceSmall works on a full disk, so that a node can still restart there. It also
-// checks that ReadSmall returns the exact content of both padded and unpadded files.
+// TestReplaceSmall checks that vfs.ReplaceSmall works on a full disk, so that a node can still restart there. It also
+// checks that vfs.ReadSmall returns the exact content of both padded and unpadded files.
 func TestReplaceSmall(t *testing.T) {
-	m := NewMem()
+	m := New()
 	do(t, m.MkdirAll("/d"))
 	f := mustCreate(t, m, "/d/f")
 	do(t, f.Writev([][]byte{[]byte("of an earlier build\nsum 1\n")}, 0))
 	read := func(want string) {
 		t.Helper()
-		if p, err := ReadSmall(m, "/d/f", 1<<16); err != nil || string(p) != want {
+		if p, err := vfs.ReadSmall(m, "/d/f", 1<<16); err != nil || string(p) != want {
 			t.Fatalf("%q, %v; want %q", p, err, want)
 		}
 	}
 	read("of an earlier build\nsum 1\n")
-	do(t, ReplaceSmall(m, "/d/f", []byte("first\nsum 2\n")))
+	do(t, vfs.ReplaceSmall(m, "/d/f", []byte("first\nsum 2\n")))
 	read("first\nsum 2\n")
 	grows := func(op Op) error {
 		size := 0
@@ -33,22 +35,22 @@ func TestReplaceSmall(t *testing.T) {
 		return nil
 	}
 	m.SetHook(grows)
-	do(t, ReplaceSmall(m, "/d/f", []byte("on a full disk\nsum 3\n")))
+	do(t, vfs.ReplaceSmall(m, "/d/f", []byte("on a full disk\nsum 3\n")))
 	read("on a full disk\nsum 3\n")
 	m.SetHook(nil)
 	long := strings.Repeat("a line of some length\n", 400)
-	for _, text := range []string{long, "one line\n", long + "more\n", strings.Repeat("x", smallBlock-2) + "\n",
-		strings.Repeat("x", smallBlock-1) + "\n"} {
-		do(t, ReplaceSmall(m, "/d/f", []byte(text)))
+	for _, text := range []string{long, "one line\n", long + "more\n", strings.Repeat("x", 4096-2) + "\n",
+		strings.Repeat("x", 4096-1) + "\n"} {
+		do(t, vfs.ReplaceSmall(m, "/d/f", []byte(text)))
 		read(text)
 	}
-	do(t, ReplaceSmall(m, "/d/f", []byte("durable\n")))
+	do(t, vfs.ReplaceSmall(m, "/d/f", []byte("durable\n")))
 	m.PowerLoss(LoseAll, 0)
 	read("durable\n")
 }
 
 // sizeOf returns a file's size without taking the lock, so that hooks can call it.
-func (m *Mem) sizeOf(name string) (int, error) {
+func (m *FS) sizeOf(name string) (int, error) {
 	if n := m.live[name]; n != nil {
 		return len(n.live), nil
 	}

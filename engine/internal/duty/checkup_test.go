@@ -1,4 +1,4 @@
-package checkup_test
+package duty_test
 
 import (
 	"fmt"

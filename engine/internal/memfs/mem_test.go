@@ -1,13 +1,15 @@
-package vfs
+package memfs
 
 import (
 	"bytes"
 	"errors"
 	"io/fs"
 	"testing"
+
+	"github.com/paxbench/paxbench/engine/wal/vfs"
 )
 
-func mustCreate(t *testing.T, m *Mem, name string) File {
+func mustCreate(t *testing.T, m *FS, name string) vfs.File {
 	t.Helper()
 	if err := m.MkdirAll("/d"); err != nil {
 		t.Fatal(err)
@@ -28,7 +30,7 @@ func do(t *testing.T, steps ...error) {
 	}
 }
 
-// TestMemForgetsWhatWasNotSynced checks that Mem keeps no more after a power loss than POSIX guarantees. Otherwise
+// TestMemForgetsWhatWasNotSynced checks that FS keeps no more after a power loss than POSIX guarantees. Otherwise
 // tests that use it would not detect a missing sync.
 func TestMemForgetsWhatWasNotSynced(t *testing.T) {
 	for _, test := range []struct {
@@ -41,7 +43,7 @@ func TestMemForgetsWhatWasNotSynced(t *testing.T) {
 		{"name synced, file not", false, true, true, false},
 		{"both synced", true, true, true, true},
 	} {
-		m := NewMem()
+		m := New()
 		f := mustCreate(t, m, "/d/a")
 		do(t, f.Writev([][]byte{[]byte("he"), []byte("llo")}, 0))
 		if test.file {
@@ -52,7 +54,7 @@ func TestMemForgetsWhatWasNotSynced(t *testing.T) {
 		}
 		do(t, f.Writev([][]byte{[]byte("XX")}, 0)) // this write is never synced
 		m.PowerLoss(LoseAll, 0)
-		p, err := ReadFile(m, "/d/a")
+		p, err := vfs.ReadFile(m, "/d/a")
 		if (err == nil) != test.exists || string(p) != map[bool]string{true: "hello"}[test.contents] {
 			t.Errorf("%s: %q, %v", test.name, p, err)
 		}
@@ -61,18 +63,18 @@ func TestMemForgetsWhatWasNotSynced(t *testing.T) {
 
 // TestMemRebootKeepsUnsynced checks that unsynced data survives a process crash, but not a later power loss.
 func TestMemRebootKeepsUnsynced(t *testing.T) {
-	m := NewMem()
+	m := New()
 	f := mustCreate(t, m, "/d/a")
 	do(t, f.Writev([][]byte{[]byte("one")}, 0), f.Datasync(), m.SyncDir("/d"), f.Writev([][]byte{[]byte("two")}, 0))
 	m.Reboot()
 	if err := f.Datasync(); !errors.Is(err, ErrCrashed) {
 		t.Errorf("a handle survived the crash: %v", err)
 	}
-	if p, _ := ReadFile(m, "/d/a"); string(p) != "two" {
+	if p, _ := vfs.ReadFile(m, "/d/a"); string(p) != "two" {
 		t.Errorf("after the process crash: %q", p)
 	}
 	m.PowerLoss(LoseAll, 0)
-	if p, _ := ReadFile(m, "/d/a"); string(p) != "one" {
+	if p, _ := vfs.ReadFile(m, "/d/a"); string(p) != "one" {
 		t.Errorf("after the power loss: %q", p)
 	}
 }
@@ -80,7 +82,7 @@ func TestMemRebootKeepsUnsynced(t *testing.T) {
 // TestMemFailedSyncLosesPages checks that data is still readable after a failed sync, but that a later sync does not
 // make it durable.
 func TestMemFailedSyncLosesPages(t *testing.T) {
-	m := NewMem()
+	m := New()
 	f := mustCreate(t, m, "/d/a")
 	do(t, f.Writev([][]byte{[]byte("old")}, 0), f.Sync(), m.SyncDir("/d"), f.Writev([][]byte{[]byte("new")}, 0))
 	planted := errors.New("planted")
@@ -90,11 +92,11 @@ func TestMemFailedSyncLosesPages(t *testing.T) {
 	}
 	m.SetHook(nil)
 	do(t, f.Datasync())
-	if p, _ := ReadFile(m, "/d/a"); string(p) != "new" {
+	if p, _ := vfs.ReadFile(m, "/d/a"); string(p) != "new" {
 		t.Errorf("live %q", p)
 	}
 	m.PowerLoss(LoseNone, 0)
-	if p, _ := ReadFile(m, "/d/a"); string(p) != "old" {
+	if p, _ := vfs.ReadFile(m, "/d/a"); string(p) != "old" {
 		t.Errorf("durable %q", p)
 	}
 }
@@ -102,26 +104,26 @@ func TestMemFailedSyncLosesPages(t *testing.T) {
 // TestMemLosses checks that each kind of power loss leaves the mix of old, new and garbage sectors that it documents.
 func TestMemLosses(t *testing.T) {
 	const sectors = 64
-	old, young := bytes.Repeat([]byte{1}, sectors*SectorSize), bytes.Repeat([]byte{2}, sectors*SectorSize)
+	old, young := bytes.Repeat([]byte{1}, sectors*vfs.SectorSize), bytes.Repeat([]byte{2}, sectors*vfs.SectorSize)
 	for _, loss := range Losses() {
 		kinds := map[byte]int{} // sector counts: 0 is garbage, 1 is old data, 2 is new data
 		prefix := true
 		for seed := range uint64(20) {
-			m := NewMem()
+			m := New()
 			f := mustCreate(t, m, "/d/a")
 			do(t, f.Writev([][]byte{old}, 0), f.Sync(), m.SyncDir("/d"), f.Writev([][]byte{young}, 0))
 			m.PowerLoss(loss, seed)
-			p, err := ReadFile(m, "/d/a")
+			p, err := vfs.ReadFile(m, "/d/a")
 			if err != nil || len(p) != len(old) {
 				t.Fatalf("%v: %d bytes, %v", loss, len(p), err)
 			}
 			seen := false
 			for i := range sectors {
-				switch s := p[i*SectorSize : (i+1)*SectorSize]; {
-				case bytes.Equal(s, old[:SectorSize]):
+				switch s := p[i*vfs.SectorSize : (i+1)*vfs.SectorSize]; {
+				case bytes.Equal(s, old[:vfs.SectorSize]):
 					kinds[1]++
 					seen = true
-				case bytes.Equal(s, young[:SectorSize]):
+				case bytes.Equal(s, young[:vfs.SectorSize]):
 					kinds[2]++
 					prefix = prefix && !seen
 				default:
@@ -150,7 +152,7 @@ func TestMemLosses(t *testing.T) {
 
 // TestMemCrashAt checks that the operation at the crash point and all later ones fail and have no effect.
 func TestMemCrashAt(t *testing.T) {
-	m := NewMem()
+	m := New()
 	f := mustCreate(t, m, "/d/a")
 	m.CrashAt(2)
 	do(t, f.Writev([][]byte{[]byte("a")}, 0))
@@ -161,7 +163,7 @@ func TestMemCrashAt(t *testing.T) {
 		t.Errorf("rename: %v", err)
 	}
 	m.Reboot()
-	if p, err := ReadFile(m, "/d/a"); string(p) != "a" {
+	if p, err := vfs.ReadFile(m, "/d/a"); string(p) != "a" {
 		t.Errorf("%q, %v", p, err)
 	}
 	if _, err := m.Create("/d/a"); !errors.Is(err, fs.ErrExist) {

@@ -1,10 +1,12 @@
-package vfs
+package memfs
 
 import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"path/filepath"
+
+	"github.com/paxbench/paxbench/engine/wal/vfs"
 )
 
 // Loss selects which unsynced changes survive a simulated power loss.
@@ -41,13 +43,13 @@ func (l Loss) String() string {
 
 // Reboot simulates a process crash while the machine keeps running. The live image is unchanged, and unsynced changes
 // remain unsynced. Open handles and locks become invalid, and the crash point and hook are cleared.
-func (m *Mem) Reboot() {
+func (m *FS) Reboot() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.reset()
 }
 
-func (m *Mem) reset() {
+func (m *FS) reset() {
 	m.epoch++
 	m.locks = map[string]bool{}
 	m.ops, m.crashAt, m.hook = 0, 0, nil
@@ -56,7 +58,7 @@ func (m *Mem) reset() {
 // PowerLoss simulates a machine crash. loss and seed select the unsynced changes that survive, and the resulting
 // durable image replaces the live image. Open handles and locks become invalid, and the crash point and hook are
 // cleared.
-func (m *Mem) PowerLoss(loss Loss, seed uint64) {
+func (m *FS) PowerLoss(loss Loss, seed uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	rng := rand.New(rand.NewPCG(seed, uint64(loss)))
@@ -86,7 +88,7 @@ func (m *Mem) PowerLoss(loss Loss, seed uint64) {
 }
 
 // keepOneKind applies only the directory changes and file sizes if names is true, and only the file contents otherwise.
-func (m *Mem) keepOneKind(changes []change, names bool) {
+func (m *FS) keepOneKind(changes []change, names bool) {
 	for i := range changes {
 		c := &changes[i]
 		switch grows := c.node != nil && c.data == nil; {
@@ -100,7 +102,7 @@ func (m *Mem) keepOneKind(changes []change, names bool) {
 	}
 }
 
-func (m *Mem) keepPrefix(changes []change, rng *rand.Rand) {
+func (m *FS) keepPrefix(changes []change, rng *rand.Rand) {
 	keep := rng.IntN(len(changes) + 1)
 	for i := range changes[:keep] {
 		changes[i].apply(m.durable)
@@ -109,11 +111,11 @@ func (m *Mem) keepPrefix(changes []change, rng *rand.Rand) {
 		return
 	}
 	c := changes[keep]
-	c.data = c.data[:rng.IntN(len(c.data)/SectorSize+1)*SectorSize]
+	c.data = c.data[:rng.IntN(len(c.data)/vfs.SectorSize+1)*vfs.SectorSize]
 	c.apply(m.durable)
 }
 
-func (m *Mem) keepSectors(changes []change, rng *rand.Rand, garbage bool) {
+func (m *FS) keepSectors(changes []change, rng *rand.Rand, garbage bool) {
 	names := 0
 	for i := range changes {
 		if changes[i].node == nil {
@@ -143,7 +145,7 @@ func (m *Mem) keepSectors(changes []change, rng *rand.Rand, garbage bool) {
 // start of the file, so the write need not be aligned.
 func (c *change) keepSectors(rng *rand.Rand, garbage bool) {
 	for from := c.off; from < c.off+int64(len(c.data)); {
-		to := min(from/SectorSize*SectorSize+SectorSize, c.off+int64(len(c.data)))
+		to := min(from/vfs.SectorSize*vfs.SectorSize+vfs.SectorSize, c.off+int64(len(c.data)))
 		part := c.data[from-c.off : to-c.off]
 		switch roll := rng.IntN(8); {
 		case roll < 4:
@@ -168,7 +170,7 @@ func (c *change) holds(part []byte, off int64) bool {
 
 // WriteFile durably sets the content of the named file, creating its directory if necessary. It is meant for test
 // setup, so it bypasses the hook and does not count as an operation.
-func (m *Mem) WriteFile(name string, data []byte) {
+func (m *FS) WriteFile(name string, data []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	name = filepath.Clean(name)
@@ -180,10 +182,10 @@ func (m *Mem) WriteFile(name string, data []byte) {
 
 // Clone returns an independent copy of the file system, including its unsynced changes. Open handles, locks, the crash
 // point and the hook are not copied.
-func (m *Mem) Clone() *Mem {
+func (m *FS) Clone() *FS {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c := NewMem()
+	c := New()
 	c.history = m.history
 	copies := map[*inode]*inode{nil: nil}
 	dup := func(n *inode) *inode {

@@ -1,6 +1,4 @@
-// Package checkup examines a node's health on request: its links, replicas, stores and memory. The results are the report
-// that 'paxbench status' reads, and the metrics for alerts.
-package checkup
+package duty
 
 import (
 	"context"
@@ -12,7 +10,6 @@ import (
 	"github.com/paxbench/paxbench/engine/internal/admission"
 	"github.com/paxbench/paxbench/engine/internal/apply"
 	"github.com/paxbench/paxbench/engine/internal/datadir"
-	"github.com/paxbench/paxbench/engine/internal/duty"
 	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/upkeep"
 	"github.com/paxbench/paxbench/engine/transport"
@@ -22,9 +19,12 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
+// This file examines a node's health on request: its links, replicas, stores and memory. The results are the report
+// that 'paxbench status' reads, and the metrics for alerts.
+
 // Checkup holds the parts of a node that it examines. It is safe for concurrent use.
 type Checkup struct {
-	Node        *duty.Node
+	Node        *Node
 	TCP         *transport.TCP // nil with another transport, and Report must not be called then
 	Admission   *admission.Controller
 	Repairs     *datadir.Repairs
@@ -88,7 +88,7 @@ func (c *Checkup) Report() *adminapi.Report {
 	r.Verdict = verdict.String()
 	r.NeedsPeers = c.Admission.NeedsPeers()
 	r.Repairs = c.Repairs.Found()
-	r.Unsaved = slices.ContainsFunc(c.Node.Groups, func(g *duty.Group) bool { return g.Applier.Scrubber.StoreLost() != nil })
+	r.Unsaved = slices.ContainsFunc(c.Node.Groups, func(g *Group) bool { return g.Applier.Scrubber.StoreLost() != nil })
 	lags := c.Lags()
 	for i, id := range peers {
 		r.Links[i].Lag = lags[id]
@@ -113,7 +113,7 @@ const hashTimeout = time.Second
 
 // sample asks for a group's hashes. The channel gets a description of the state machine, then one with the samples if there
 // will be any, and is closed.
-func (c *Checkup) sample(g *duty.Group) <-chan adminapi.Group {
+func (c *Checkup) sample(g *Group) <-chan adminapi.Group {
 	states := make(chan adminapi.Group, 2)
 	g.Applier.Status.ReadState(func(st *apply.State, busy string) {
 		if st == nil || c.Node.IsAuxiliary() {
@@ -150,7 +150,7 @@ func awaitSamples(ctx context.Context, states <-chan adminapi.Group) adminapi.Gr
 
 // addQuorums adds the group's configurations, and the result of a removal that is not chosen yet. An addition that is not
 // chosen yet needs no entry: it waits for its node, which then supplies the one more vote that a quorum may need.
-func (c *Checkup) addQuorums(g *duty.Group, all *adminapi.Quorums) {
+func (c *Checkup) addQuorums(g *Group, all *adminapi.Quorums) {
 	add := func(m *wire.Membership, without wire.NodeID) {
 		var voters []wire.NodeID
 		for _, member := range m.Members {

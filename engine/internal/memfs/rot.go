@@ -1,8 +1,10 @@
-package vfs
+package memfs
 
 import (
 	"path/filepath"
 	"syscall"
+
+	"github.com/paxbench/paxbench/engine/wal/vfs"
 )
 
 // This file simulates damage to data that was already durable. Each fault changes both the live and the durable image,
@@ -15,13 +17,13 @@ import (
 //	unreadable sector    Unreadable
 
 // Corrupt simulates bit rot by replacing a file's content with the result of fn, which may also change its length.
-func (m *Mem) Corrupt(name string, fn func(p []byte) []byte) {
+func (m *FS) Corrupt(name string, fn func(p []byte) []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.corrupt(name, fn)
 }
 
-func (m *Mem) corrupt(name string, fn func(p []byte) []byte) {
+func (m *FS) corrupt(name string, fn func(p []byte) []byte) {
 	n := m.at(name)
 	n.live = fn(append([]byte(nil), n.live...))
 	n.durable = n.live
@@ -29,7 +31,7 @@ func (m *Mem) corrupt(name string, fn func(p []byte) []byte) {
 }
 
 // at returns the inode of the named file. It panics if the file does not exist.
-func (m *Mem) at(name string) *inode {
+func (m *FS) at(name string) *inode {
 	n := m.live[filepath.Clean(name)]
 	if n == nil {
 		panic("BUG: vfs: fault injected into a nonexistent file: " + name)
@@ -39,7 +41,7 @@ func (m *Mem) at(name string) *inode {
 
 // KeepHistory makes files that are created from now on remember each sector's previous durable content, for
 // SectorBefore. Clones inherit the setting.
-func (m *Mem) KeepHistory() {
+func (m *FS) KeepHistory() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.history = true
@@ -51,10 +53,10 @@ func (n *inode) remember(data []byte, off int64) {
 		return
 	}
 	end := off + int64(len(data))
-	for s := off / SectorSize; s*SectorSize < end; s++ {
-		from, to := max(s*SectorSize, off), min((s+1)*SectorSize, end)
+	for s := off / vfs.SectorSize; s*vfs.SectorSize < end; s++ {
+		from, to := max(s*vfs.SectorSize, off), min((s+1)*vfs.SectorSize, end)
 		if old := sectorOf(n.durable, s); old != nil {
-			from0 := from - s*SectorSize
+			from0 := from - s*vfs.SectorSize
 			if string(old[from0:from0+to-from]) != string(data[from-off:to-off]) {
 				n.before[s] = append([]byte(nil), old...)
 			}
@@ -64,15 +66,15 @@ func (n *inode) remember(data []byte, off int64) {
 
 // sectorOf returns sector s of p without copying it, or nil if p does not contain the full sector.
 func sectorOf(p []byte, s int64) []byte {
-	if (s+1)*SectorSize > int64(len(p)) {
+	if (s+1)*vfs.SectorSize > int64(len(p)) {
 		return nil
 	}
-	return p[s*SectorSize : (s+1)*SectorSize]
+	return p[s*vfs.SectorSize : (s+1)*vfs.SectorSize]
 }
 
 // Sector returns a copy of sector s of the named file, counting from 0. It returns nil if the file does not contain the
 // full sector.
-func (m *Mem) Sector(name string, s int64) []byte {
+func (m *FS) Sector(name string, s int64) []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return append([]byte(nil), sectorOf(m.at(name).durable, s)...)
@@ -81,24 +83,24 @@ func (m *Mem) Sector(name string, s int64) []byte {
 // SectorBefore returns the durable content of sector s of the named file before its last change. It returns nil if the
 // sector never changed, or if the file was created before KeepHistory was called. The history follows a file across
 // renames.
-func (m *Mem) SectorBefore(name string, s int64) []byte {
+func (m *FS) SectorBefore(name string, s int64) []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return append([]byte(nil), m.at(name).before[s]...)
 }
 
-// SetSector overwrites sector s of the named file with the first SectorSize bytes of p.
-func (m *Mem) SetSector(name string, s int64, p []byte) {
+// SetSector overwrites sector s of the named file with the first vfs.SectorSize bytes of p.
+func (m *FS) SetSector(name string, s int64, p []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.corrupt(name, func(all []byte) []byte {
-		copy(sectorOf(all, s), p[:SectorSize])
+		copy(sectorOf(all, s), p[:vfs.SectorSize])
 		return all
 	})
 }
 
 // Unreadable makes reads of sector s of the named file fail with EIO until the sector is fully overwritten.
-func (m *Mem) Unreadable(name string, s int64) {
+func (m *FS) Unreadable(name string, s int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := m.at(name)
@@ -109,7 +111,7 @@ func (m *Mem) Unreadable(name string, s int64) {
 }
 
 // Bad reports whether any file has an unreadable sector.
-func (m *Mem) Bad() bool {
+func (m *FS) Bad() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, n := range m.live {
@@ -125,9 +127,9 @@ func (n *inode) unreadable(off int64, size int) (int, error) {
 	if len(n.bad) == 0 {
 		return size, nil
 	}
-	for s := off / SectorSize; s*SectorSize < off+int64(size); s++ {
+	for s := off / vfs.SectorSize; s*vfs.SectorSize < off+int64(size); s++ {
 		if n.bad[s] {
-			return int(max(0, s*SectorSize-off)), syscall.EIO
+			return int(max(0, s*vfs.SectorSize-off)), syscall.EIO
 		}
 	}
 	return size, nil
