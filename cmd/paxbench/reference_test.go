@@ -115,7 +115,7 @@ func flagLine(f *pflag.Flag) string {
 // TestExitCodeReference checks that the reference page has a row for each exit code that package cli declares.
 func TestExitCodeReference(t *testing.T) {
 	t.Parallel()
-	source, err := os.ReadFile("internal/cli/errors.go")
+	source, err := os.ReadFile("../../internal/cli/errors.go")
 	page, err2 := os.ReadFile("../../docs/reference/exit-codes.md")
 	find := func(pattern string, text []byte) (codes []string) {
 		for _, m := range regexp.MustCompile(pattern).FindAllSubmatch(text, -1) {

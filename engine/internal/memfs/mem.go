@@ -101,11 +101,11 @@ type Op struct {
 }
 
 // ErrCrashed is returned by operations at and after the crash point set by CrashAt, and by handles from before a crash.
-var ErrCrashed = errors.New("memfs: crashed")
+var ErrCrashed = errors.New("vfs: crashed")
 
 // A hook returns ErrLie to make an operation report success without doing its job. The data of such a Writev can be
 // read back but never becomes durable. Such a sync does nothing, although a later sync can still make the data durable.
-var ErrLie = errors.New("memfs: operation acknowledged but not performed")
+var ErrLie = errors.New("vfs: operation acknowledged but not performed")
 
 // A hook returns a *PartialError to make Writev or Preallocate process only the first Bytes bytes and then fail with
 // Err.
