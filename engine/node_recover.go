@@ -55,7 +55,7 @@ func (n *Node) recover() ([]*paxos.Replica, error) {
 			n.admission.UseSchema(digest)
 			n.noteLeftovers(cores)
 		}
-		err = n.admission.Started(slices.ContainsFunc(cores, n.votesAlone))
+		err = n.admission.Started(slices.ContainsFunc(cores, n.leadsAlone))
 	}
 	if err == nil {
 		return cores, nil
@@ -67,10 +67,10 @@ func (n *Node) recover() ([]*paxos.Replica, error) {
 	return cores, err
 }
 
-// votesAlone reports whether this node may be the only voter of the core's group.
-func (n *Node) votesAlone(core *paxos.Replica) bool {
+// leadsAlone reports whether this node may win an election in the core's group without a peer, and so write to its log.
+func (n *Node) leadsAlone(core *paxos.Replica) bool {
 	return slices.ContainsFunc(core.Memberships(), func(m wire.Membership) bool {
-		return len(m.Members) == 1 && m.Has(n.c.Node)
+		return m.Has(n.c.Node) && n.c.Quorums.Of(len(m.Members)).Prepare == 1
 	})
 }
 

@@ -193,8 +193,8 @@ func (a *Controller) AddGroup(g Group) {
 	a.votes.count[Intact]++
 }
 
-// Started is called when the node has loaded its data, before it writes to the log. alone says that it is the only voter of
-// a group.
+// Started is called when the node has loaded its data, before it writes to the log. alone says that it can lead a group
+// without a peer.
 func (a *Controller) Started(alone bool) error {
 	if a.registry == nil {
 		return a.exchange.StoreLowest()

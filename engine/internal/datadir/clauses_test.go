@@ -286,7 +286,7 @@ func TestLevelAtStart(t *testing.T) {
 		want int
 	}{
 		"bootstrap":       {false, Loader{Bootstrap: true}, identity.Level},
-		"join":            {true, Loader{Bootstrap: true}, feature.Lowest},
+		"join":            {true, Loader{Bootstrap: true}, 0}, // its floor follows once the state machine is known
 		"join, handshake": {true, Loader{Bootstrap: true, Handshake: true}, identity.Level},
 		"unattended":      {false, Loader{Unattended: true}, feature.Lowest},
 		"rejoin":          {false, Loader{Rejoin: true, Handshake: true}, feature.Lowest},

@@ -135,11 +135,13 @@ func (l *Loader) storeDescriptor(a *identity.Agreement) error {
 	if l.Bootstrap { // the log is new, so any descriptor file belongs to an earlier log
 		a.Stored = identity.Stored{}
 	}
+	// Without a handshake, the members would take on this node's level, before a typed service has checked their builds.
+	bindsPeers := !l.Handshake && (c.Join || l.Rejoin)
 	if (l.Bootstrap || a.Amended) && l.Handshake || l.Bootstrap && !c.Join && !l.Rejoin && !l.Unattended && !l.Simulated {
 		// A handshake lowers it if the cluster runs the last release. Without one, only a new cluster starts this high.
 		a.Stored.Level = cmp.Or(l.FirstLevel, identity.Level)
 		a.Stored.Version = a.Version
-	} else if l.Bootstrap || l.wasEmpty {
+	} else if (l.Bootstrap || l.wasEmpty) && !bindsPeers {
 		a.Stored.Level = max(a.Stored.Level, feature.Lowest)
 	}
 	if a.Stored.Level > 0 { // a new, amended or replaced log has no mark yet

@@ -34,9 +34,9 @@ func (d *decision) countForOldBuild(s transport.Standing) {
 
 // floor returns the level that node self must store before it writes to the log.
 //
-// A typed state machine records its schema in the log from feature.Schemas on, and trusts the log from then on. Every
-// member must first check its build, so such a node takes the usual rise, and stores only the level of the entries that
-// this build always writes. An auxiliary node does the same, because it cannot know which state machine the others run.
+// A typed node stores only the level of the entries that this build always writes, and then takes the usual rise. Its
+// schema must not be recorded before every member has checked its build. An auxiliary node does the same, because it
+// cannot know which state machine the others run.
 func (a *Agreement) floor(self wire.NodeID) int {
 	if a.schema != "" || a.Own.isAuxiliary(self) {
 		return feature.OwnKinds
@@ -44,7 +44,7 @@ func (a *Agreement) floor(self wire.NodeID) int {
 	return feature.Lowest
 }
 
-// StoreLowest stores the lowest level on a single voter, or on a node whose transport has no handshake.
+// StoreLowest stores the lowest level on a node that can write without a peer.
 func (b *Registry) StoreLowest() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -55,7 +55,7 @@ func (b *Registry) StoreLowest() error {
 	return err
 }
 
-// StoreLowest is like Registry.StoreLowest.
+// StoreLowest stores the lowest level on a node whose transport has no handshake.
 func (x *Exchange) StoreLowest() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -74,10 +74,10 @@ const holdWait = 2 * time.Second
 
 // hold is what a node knows about members that keep the cluster below the lowest level.
 type hold struct {
-	opened time.Time
-	seen   map[wire.NodeID]bool // the members that have presented an identity since
-	by     wire.NodeID
-	at     time.Time // when node by last showed its hold
+	since time.Time            // the first handshake; a long start must not use up the wait
+	seen  map[wire.NodeID]bool // the members that have presented an identity
+	by    wire.NodeID
+	at    time.Time // when node by last showed its hold
 }
 
 // checkHold refuses the peers of a cluster that an operator holds below the lowest level. The hold is meant to keep the way
@@ -85,10 +85,14 @@ type hold struct {
 func (b *Registry) checkHold(v view, s transport.Standing) error {
 	reachedByPeer := reachedIn(s.Details).Level >= feature.Lowest
 	reachedHere := v.stored.Level >= feature.Lowest && (!b.empty || !hasData(s))
-	if !v.described || b.foreign(s) || reachedHere || reachedByPeer && hasData(s) {
+	reached := reachedHere || reachedByPeer && hasData(s)
+	if reached || !v.described || b.foreign(s) {
 		return nil
 	}
 	h := &b.hold
+	if h.since.IsZero() {
+		h.since = time.Now()
+	}
 	if v.knows {
 		h.seen[v.peer] = true
 	}
@@ -104,7 +108,7 @@ func (b *Registry) checkHold(v view, s transport.Standing) error {
 			"build cannot run: restart it without --hold-upgrade (Config.HoldUpgrade), or stop all nodes and upgrade them "+
 			"together", h.by, feature.Lowest)
 	}
-	if supportedIn(s.Details).Level == Level || time.Since(h.opened) >= holdWait {
+	if supportedIn(s.Details).Level == Level || time.Since(h.since) >= holdWait {
 		return nil
 	}
 	for _, m := range v.Members.All() {

@@ -98,6 +98,7 @@ func TestLogIsMarkedFirst(t *testing.T) {
 func TestHoldBelowLowestLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newTestNet(t).upgraded(1, 5)
+		time.Sleep(2 * holdWait) // it replays a long log
 		if err := p.hears(2, feature.Lowest, false); err != ErrWait {
 			t.Errorf("before node 3 has answered: %v", err)
 		}

@@ -86,7 +86,7 @@ func Open(c Config, runID uint64, fresh bool) (*Registry, error) {
 		c: c, state: state{node: c.Node, joining: c.Joining, recoveryQuorum: c.RecoveryQuorum,
 			initialMembers: c.InitialMembers, runID: runID, empty: true, heard: map[wire.NodeID]transport.Standing{}},
 		refused: map[wire.NodeID]bool{}, again: map[wire.NodeID]bool{}, changing: map[wire.NodeID]bool{},
-		hold: hold{opened: time.Now(), seen: map[wire.NodeID]bool{}},
+		hold: hold{seen: map[wire.NodeID]bool{}},
 	}
 	var err error
 	if b.own, err = read(c.FS, c.File); err != nil {
