@@ -155,7 +155,7 @@ func (c *client) write() {
 	c.begin(op)
 }
 
-// mostlySized gives two steps in three a header. The others stand for the clients of older releases.
+// mostlySized gives two steps in three a header. The others stand for the entries of old logs.
 func mostlySized(seq wire.Seq, keys int, step []byte) []byte {
 	if seq%3 == 0 {
 		return step

@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/paxbench/paxbench/engine/internal/identity"
 	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/wal"
 )
@@ -49,7 +48,7 @@ func (p *proc) loseUnsynced(loss memfs.Loss, seed uint64) {
 	p.disk.boots++
 	if w.relaxed() {
 		w.counts["reboots with relaxed fsync"]++
-		if !p.disk.unsynced || !p.noticesReboots() || w.nemesis.over || !w.survivesAnotherLossOf(p) {
+		if !p.disk.unsynced || w.nemesis.over || !w.survivesAnotherLossOf(p) {
 			p.disk.mem.Reboot()
 			return
 		}
@@ -78,12 +77,4 @@ func (p *proc) loseUnsynced(loss memfs.Loss, seed uint64) {
 		left, _ := p.disk.mem.Clone().List(p.disk.snap) // the clone has no faults
 		maps.DeleteFunc(p.disk.named, func(name string, _ snapshotID) bool { return !slices.Contains(left, filepath.Base(name)) })
 	}
-}
-
-// noticesReboots reports whether the cluster's upgrade has come far enough for p to recover after a reboot.
-func (p *proc) noticesReboots() bool {
-	image := p.disk.mem.Clone()
-	image.PowerLoss(memfs.LoseAll, 0)
-	stored, err := identity.ReadDescriptor(image, p.disk.root)
-	return err == nil && stored.Level == identity.Level
 }

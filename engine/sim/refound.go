@@ -74,8 +74,8 @@ func (w *world) disaster() {
 	w.counts[map[bool]string{false: "clusters refounded", true: "clusters restored"}[backup]]++
 	if d := disks[0]; k.Nodes == 1 && w.chance(4) { // ba983e5 wrote neither file
 		must(errors.Join(d.mem.Remove(d.root+"/standing"), d.mem.Remove(d.root+"/descriptor")))
-		if k.Versions && k.Changes {
-			w.build = max(w.build, 1) // build 0 holds the upgrade, so new voters could not recover
+		if k.Versions {
+			w.build = max(w.build, 1) // build 0 holds the upgrade, which is refused below the lowest level
 		}
 	}
 
