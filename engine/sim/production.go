@@ -41,9 +41,7 @@ var knownHalts = []struct {
 	applies func(*proc) bool
 }{
 	{"With a quorum of one node, a directory is moved before its first promise", "v0.7.0", 1798852712627, func(p *proc) bool {
-		recovering := p.lossState.recovering != 0
-		moved := p.disk.moved && !p.lossState.lostData
-		return p.w.k.needsAll() && moved && recovering && p.disk.known[0].promise == 0
+		return p.w.k.needsAll() && p.movedBeforePromising() && !p.lossState.lostData
 	}},
 }
 

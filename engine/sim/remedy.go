@@ -218,8 +218,14 @@ func (p *proc) holds(c remedy.Condition) bool {
 // missesPeer reports whether another node, or its data, is gone for good. Without that, a power loss must need no operator.
 func (p *proc) missesPeer() bool {
 	return slices.ContainsFunc(p.w.procs, func(q *proc) bool {
-		return q != p && (q.lost || q.staysDown || q.lossState.mayLackData())
+		return q != p && (q.lost || q.staysDown || q.lossState.mayLackData() || q.movedBeforePromising())
 	})
+}
+
+// movedBeforePromising reports whether p recovers on a moved directory whose log has no promise. Its peers cannot tell that
+// from a start without the volume, and the operator has no other directory to start it on.
+func (p *proc) movedBeforePromising() bool {
+	return p.disk.moved && p.lossState.recovering != 0 && p.disk.known[0].promise == 0
 }
 
 // take performs an action of r, and reports whether that was possible. The operator has no backups.
