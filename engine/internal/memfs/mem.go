@@ -468,7 +468,7 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, nil
 }
 
-func (f *memFile) readStored(p []byte, off int64) error {
+func (f *memFile) ReadStored(p []byte, off int64) error {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
 	if off+int64(len(p)) > int64(len(f.node.durable)) {

@@ -28,7 +28,7 @@ func Link(fsys FS, existing, name string) error {
 
 // storedReader is a file that can be read without the operating system's cache.
 type storedReader interface {
-	readStored(p []byte, off int64) error
+	ReadStored(p []byte, off int64) error
 }
 
 // Stored reports whether the disk itself, and not just the page cache, holds p at offset off of f. Call it after a
@@ -37,7 +37,7 @@ type storedReader interface {
 func Stored(f File, p []byte, off int64) bool {
 	r, ok := f.(storedReader)
 	got := make([]byte, len(p))
-	return ok && r.readStored(got, off) == nil && bytes.Equal(got, p)
+	return ok && r.ReadStored(got, off) == nil && bytes.Equal(got, p)
 }
 
 // IsFull reports whether err means that the disk or a quota is full.

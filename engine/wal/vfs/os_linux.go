@@ -159,9 +159,9 @@ func (f *osFile) Close() error {
 	return f.f.Close()
 }
 
-// readStored drops the file from the page cache before it reads. The file must have been synced, because dirty pages
+// ReadStored drops the file from the page cache before it reads. The file must have been synced, because dirty pages
 // are not dropped.
-func (f *osFile) readStored(p []byte, off int64) error {
+func (f *osFile) ReadStored(p []byte, off int64) error {
 	if err := unix.Fadvise(f.fd, 0, 0, unix.FADV_DONTNEED); err != nil {
 		return err
 	}

@@ -15,8 +15,8 @@
 //
 // FastCases returns separate cases for implementations of Fast Paxos.
 //
-// The files toy_*_test.go hold a small implementation with a switch for each mistake. The suite is tested against it, the engine's
-// modes and package single.
+// The files toy_*_test.go hold a small implementation with a switch for each mistake. The suite is tested against it,
+// the engine's modes and package single.
 package conform
 
 import (
