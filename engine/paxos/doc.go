@@ -90,8 +90,6 @@
 // rebuilds a group that has lost its quorum.
 //
 //	single/    single-decree Paxos, with each role as a small type
-//	conform/   a conformance suite for any implementation; conform/toy/ can make every classic mistake
-//	lease/     PaxosLease
 //	testdata/  protocol traces, message by message
 //
 // TestTraces runs the traces. TestRandomSchedules ("make search") gives replicas random inputs of every kind, with

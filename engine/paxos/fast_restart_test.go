@@ -48,3 +48,29 @@ func TestLongFastLogWithoutPrefix(t *testing.T) {
 		t.Errorf("after a vote for an own value, the chosen prefix is %d, want %d", st.chosen, undecided-1)
 	}
 }
+
+// A node of v0.1.0 that has lagged has a few open votes, followed only by learned values. That log must load at any
+// length, but not if a slot is missing.
+func TestLongFastLogAfterLag(t *testing.T) {
+	const last = 2*wire.SlotsAheadMax + 100
+	value := testAccept("value")
+	defer value.Release()
+	for _, missing := range []wire.Slot{0, 50} {
+		st := NewState(0)
+		var err error
+		for s := wire.Slot(1); s <= last && err == nil; s++ {
+			r := wire.Record{Kind: wire.KindLearn, Ballot: wire.NewBallot(2, 1), Slot: s, Frame: value}
+			if s <= 100 {
+				r.Kind = wire.KindAccept
+				r.Scope = wire.ScopeAny
+			}
+			if s != missing {
+				err = st.Load(&r)
+			}
+		}
+		if whole := err == nil && st.chosen == last; whole != (missing == 0) {
+			t.Errorf("without slot %d: the chosen prefix is %d: %v", missing, st.chosen, err)
+		}
+		st.log.dropTo(st.log.last())
+	}
+}

@@ -110,7 +110,8 @@ func (s *State) Load(r *wire.Record) error {
 	default:
 		return fmt.Errorf("paxos: record of kind %v is not known to this version", r.Kind)
 	}
-	if r.Slot > s.chosen+2*wire.SlotsAheadMax && !s.log.floats {
+	s.learned(s.prefixProvenBy(r))
+	if s.isFarAhead(r.Slot) {
 		return fmt.Errorf("paxos: record of slot %d is far above the chosen prefix %d: slots between are missing",
 			r.Slot, s.chosen)
 	}
@@ -127,7 +128,6 @@ func (s *State) Load(r *wire.Record) error {
 		return nil
 	case wire.KindAccept:
 		s.promise(r)
-		s.learned(prefixProvenBy(r))
 	}
 	switch {
 	case r.Slot <= s.snapshot:
@@ -144,6 +144,11 @@ func (s *State) Load(r *wire.Record) error {
 	}
 	s.extendPrefix()
 	return nil
+}
+
+// isFarAhead reports whether no replica with the loaded prefix can have written a record for the slot.
+func (s *State) isFarAhead(slot wire.Slot) bool {
+	return slot > s.chosen+2*wire.SlotsAheadMax && !s.log.floats
 }
 
 // promise applies the promise in a promise or vote record, either to all slots or to the record's slot.
@@ -180,16 +185,4 @@ func (s *State) learned(upTo wire.Slot) {
 		}
 	}
 	s.extendPrefix()
-}
-
-// prefixProvenBy returns a slot up to which the replica had learned the log when it recorded the vote r, or 0.
-//
-// v0.1.0 did not record the chosen prefix in mode fast, so without this bound every slot since its snapshot would be
-// open, and no election can recover more than wire.SlotsAheadMax of them. A replica votes for a peer's value only that
-// far above its prefix, and a vote for its own value has the prefix in r.Chosen.
-func prefixProvenBy(r *wire.Record) wire.Slot {
-	if r.Scope != wire.ScopeAny || r.Slot <= wire.SlotsAheadMax {
-		return 0
-	}
-	return min(r.Slot-wire.SlotsAheadMax, r.Chosen)
 }
