@@ -19,7 +19,7 @@ import (
 //
 //	group-1/backup.json  an engine.Backup
 //	group-1/NAME         the snapshot file, as a node stores it
-//	whole.json           an BackupEnd
+//	whole.json           a BackupEnd
 //
 // Version 2 allows two more things, and is written only if one of them occurs:
 //

@@ -10,7 +10,7 @@
 //
 //	go build -tags planted -ldflags "-X 'github.com/paxbench/paxbench/internal/plant.preset=slow apply'" ./cmd/paxbench
 //
-// To add a bug, add its constant and name here, and put `if Is(plant.Name)` where the mistake would be made.
+// To add a bug, add its constant and name here, and put `if plant.Is(plant.Name)` where the mistake would be made.
 //
 // # Mistakes, their bugs and the tests that find them
 //

@@ -45,7 +45,7 @@ var toSpaces = strings.NewReplacer("\r\n", " ", "\n", " ", "\r", " ", "\t", " ")
 // EscapeLine is like EscapeLines, but turns line breaks and tabs into spaces.
 func EscapeLine(s string) string { return EscapeLines(toSpaces.Replace(s)) }
 
-// EscapeHTML returns s as one line of text for an EscapeHTML or SVG element or a quoted attribute.
+// EscapeHTML returns s as one line of text for an HTML or SVG element or a quoted attribute.
 func EscapeHTML(s string) string { return html.EscapeString(EscapeLine(s)) }
 
 // EscapeJSON replaces the unsafe characters that encoding/json leaves in its output with \u escapes. The result decodes to
@@ -64,7 +64,7 @@ func EscapeJSON(text []byte) []byte {
 }
 
 var (
-	// markup matches the characters that EscapeMarkdown could interpret within a line. To keep the source readable, it leaves
+	// markup matches the characters that Markdown could interpret within a line. To keep the source readable, it leaves
 	// out two harmless cases: an underscore inside a word, and an ampersand that cannot start an entity.
 	markup = regexp.MustCompile("[\\\\`*\\[\\]|~$#]" + `|\b_+|_+\b|&\b`)
 
@@ -72,13 +72,13 @@ var (
 	blockStart = regexp.MustCompile(`^(\d*)([.)](?: |$)|[-+][- ])`)
 
 	// autolinks match a mention, the domain of an e-mail address and the start of a URL. A backslash does not stop
-	// GitHub from linking these, but an empty EscapeHTML comment in the middle does.
+	// GitHub from linking these, but an empty HTML comment in the middle does.
 	autolinks = []*regexp.Regexp{regexp.MustCompile(`\B@\b|@[\w\\-]*\.`), regexp.MustCompile(`://|(?i:www\.)`)}
 
 	angleBrackets = strings.NewReplacer("<", "&lt;", ">", "&gt;")
 )
 
-// EscapeMarkdown returns s as one line of literal text in GitHub's EscapeMarkdown. The result is safe in a heading, a list item, a
+// EscapeMarkdown returns s as one line of literal text in GitHub's Markdown. The result is safe in a heading, a list item, a
 // table cell and the text of a link.
 func EscapeMarkdown(s string) string {
 	s = markup.ReplaceAllStringFunc(strings.TrimLeft(EscapeLine(s), " "), func(m string) string {
@@ -91,12 +91,12 @@ func EscapeMarkdown(s string) string {
 	return s
 }
 
-// Link returns a EscapeMarkdown link to a file. The path is separated by slashes, and is never interpreted as a URL.
+// Link returns a Markdown link to a file. The path is separated by slashes, and is never interpreted as a URL.
 func Link(text, path string) string {
 	return "[" + EscapeMarkdown(text) + "](" + EscapePath(path) + ")"
 }
 
-// EscapePath escapes a slash-separated file path for use as the destination of a EscapeMarkdown link.
+// EscapePath escapes a slash-separated file path for use as the destination of a Markdown link.
 func EscapePath(path string) string {
 	return strings.NewReplacer("%2F", "/", "+", "%20").Replace(url.QueryEscape(path))
 }

@@ -51,7 +51,7 @@ func TestMarkdown(t *testing.T) {
 	}
 }
 
-// TestJSON checks that EscapeJSON output has no unsafe characters and still decodes to the same value.
+// TestJSON checks that JSON output has no unsafe characters and still decodes to the same value.
 func TestJSON(t *testing.T) {
 	const in, want = "µ\x1b\x7f\u009b\\\u202e", `"µ\u001b\u007f\u009b\\\u202e"`
 	text, err := json.Marshal(in)

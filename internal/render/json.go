@@ -7,7 +7,7 @@ import (
 	"io"
 )
 
-// WriteJSON writes v as indented WriteJSON, in the layout that all records use.
+// WriteJSON writes v as indented JSON, in the layout that all records use.
 func WriteJSON(w io.Writer, v any) error {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)

@@ -53,7 +53,7 @@ func (a replicaState) compare(b replicaState) (differs, unknown string) {
 		return "", ""
 	case bothContents && a.Exact && b.Exact:
 		return "states", ""
-	case bothHashes && a.Results != "": // without Results, the hash may come from an older build's audit
+	case bothHashes:
 		return "", ""
 	case bothContents:
 		return "", "the snapshots differ in their bytes, as equal states may too (implement engine.Hasher)"

@@ -29,7 +29,7 @@ const (
 type ClockCluster interface {
 	// SharesClocks reports whether the cluster's level has feature.QuorumTime, and no member is known to lack it.
 	SharesClocks() bool
-	// ReadsClock reports whether a peer can now be sent a QuorumClock frame.
+	// ReadsClock reports whether a peer can now be sent a Clock frame.
 	ReadsClock(peer wire.NodeID) bool
 }
 
@@ -135,7 +135,7 @@ func (c *QuorumClock) askPeers() {
 	}
 }
 
-// The Data of a QuorumClock frame has this layout. A later build may append fields.
+// The Data of a Clock frame has this layout. A later build may append fields.
 //
 //	wall clock i64 | asks for an answer u8
 const reportSize = 9
@@ -152,7 +152,7 @@ func (c *QuorumClock) send(to wire.NodeID, asks bool) {
 	c.n.Send(to, wire.KindClock, report)
 }
 
-// Receive handles a peer's QuorumClock frame.
+// Receive handles a peer's Clock frame.
 func (c *QuorumClock) Receive(from wire.NodeID, report []byte) error {
 	if len(report) < reportSize {
 		return fmt.Errorf("%w: clock report of %d bytes", wire.ErrFormat, len(report))

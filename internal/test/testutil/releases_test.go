@@ -24,7 +24,7 @@ func TestCommitsMatchTheTable(t *testing.T) {
 		table = append(table, string(row[1]))
 	}
 	if !slices.Equal(table, Releases) {
-		t.Errorf("the table has %v, but Commits has %v", table, Releases)
+		t.Errorf("the table has %v, but Releases has %v", table, Releases)
 	}
 }
 

@@ -37,8 +37,8 @@ func plausible(list []byte, now int64) []byte {
 	return list
 }
 
-// TrimReceipts drops old receipts until list has fewer than keep, and reports whether it has space for another. If trustClocks is
-// set, it takes every time as correct, as a store below level 3 must.
+// TrimReceipts drops old receipts until list has fewer than keep, and reports whether it has space for another. If
+// trustClocks is set, it takes every time as correct, as a store below level 3 must.
 func TrimReceipts(list []byte, keep int, now int64, trustClocks bool) (rest []byte, ok bool) {
 	for ; len(list) >= keep*ReceiptBytes; list = list[ReceiptBytes:] {
 		dated := list
@@ -62,8 +62,8 @@ func ReceiptIsOld(list []byte, now int64) bool {
 	return true
 }
 
-// NeedsReceiptMarker reports whether a list for which TrimReceipts has failed has no plausible time. Without a marker, it would stay
-// full until the wrong times have passed.
+// NeedsReceiptMarker reports whether a list for which TrimReceipts has failed has no plausible time. Without a marker,
+// it would stay full until the wrong times have passed.
 func NeedsReceiptMarker(list []byte, now int64) bool {
 	return len(list) < ReceiptListBytesMax && len(plausible(list, now)) == 0
 }

@@ -17,7 +17,7 @@ import (
 // The first bytes of the queries. Package kv numbers its other queries from 1.
 const (
 	WatchAwait = 0x40 + iota // succeeds if WatchNext has news, and otherwise fails with a upkeep.NewsPending
-	WatchNext                // returns an WatchAnswer
+	WatchNext                // returns a WatchAnswer
 	QueryTime                // returns the cluster's time as a varint of Unix seconds, or nothing if it is not known yet
 )
 
