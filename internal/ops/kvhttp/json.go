@@ -1,12 +1,14 @@
 package kvhttp
 
 import (
+	"cmp"
 	"encoding/base64"
 	jsonv1 "encoding/json"
 	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"errors"
 	"fmt"
+	"reflect"
 
 	"github.com/paxbench/paxbench/engine/kv"
 )
@@ -20,7 +22,7 @@ var exact = json.JoinOptions(json.RejectUnknownMembers(true), json.MatchCaseInse
 func unmarshal(p []byte, v any) error {
 	err := json.Unmarshal(p, v, exact)
 	if e, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
-		return fmt.Errorf("%.200v, at byte %d", e.Err, e.ByteOffset+1)
+		return fmt.Errorf("%.200v, at byte %d in %.60q", e.Err, e.ByteOffset+1, cmp.Or(e.JSONPointer, "/"))
 	}
 	e, ok := errors.AsType[*json.SemanticError](err)
 	switch {
@@ -28,10 +30,18 @@ func unmarshal(p []byte, v any) error {
 		return err
 	case e.JSONPointer == "":
 		return errNoObject
-	case e.Err == nil:
-		return fmt.Errorf("%.60q has a value of the wrong type", e.JSONPointer)
+	case e.GoType == reflect.TypeFor[base64Bytes]():
+		return fmt.Errorf("%.60q must be a string in base64", e.JSONPointer)
+	case e.Err == nil || e.JSONKind == '0':
+		return fmt.Errorf("%.60q must be %s", e.JSONPointer, expected[e.GoType.Kind()])
 	}
 	return fmt.Errorf("%.60q: %.200v", e.JSONPointer, e.Err)
+}
+
+// expected describes the kinds of a transaction's fields.
+var expected = map[reflect.Kind]string{
+	reflect.Bool: "true or false", reflect.Uint64: "a whole number that is not negative", reflect.String: "a string",
+	reflect.Struct: "an object", reflect.Slice: "a list",
 }
 
 var errNoObject = errors.New("need a JSON object")

@@ -30,12 +30,15 @@ func TestDecodeTxnIsExact(t *testing.T) {
 // The error must say where the mistake is, in the terms of the JSON. A shell easily strips the quotes, for example.
 func TestErrorNamesThePlace(t *testing.T) {
 	for text, want := range map[string]string{
-		`{then:[]}`:                       "invalid character",
-		`{"then":[],}`:                    "invalid character ',' at start of value, at byte 11",
-		`[]`:                              "need a JSON object",
-		`{"then":{}}`:                     `"/then" has a value of the wrong type`,
-		`{"then":[{"op":"get","key":7}]}`: `"/then/0/key" has a value of the wrong type`,
-		`{"if":[{"key":"k","verson":1}]}`: `"/if/0/verson": unknown object member name`,
+		`{then:[]}`:                         "invalid character",
+		`{"then":[],}`:                      "invalid character ',' at start of value, at byte 11",
+		`[]`:                                "need a JSON object",
+		`{"then":{}}`:                       `"/then" must be a list`,
+		`{"then":[{"op":"get","key":7}]}`:   `"/then/0/key" must be a string`,
+		`{"if":[{"key":"k","version":-1}]}`: `"/if/0/version" must be a whole number`,
+		`{"if":[{"key_base64":1}]}`:         `"/if/0/key_base64" must be a string in base64`,
+		`{"if":[{"key":"k","key":"l"}]}`:    `"/if/0/key"`,
+		`{"if":[{"key":"k","verson":1}]}`:   `"/if/0/verson": unknown object member name`,
 	} {
 		_, _, err := DecodeTxn([]byte(text))
 		if !errors.Is(err, kvclient.ErrTxn) || !strings.Contains(err.Error(), want) {
