@@ -807,7 +807,7 @@ func TestWhatAStartStores(t *testing.T) {
 	}{
 		"bootstrap":          {Loader{Bootstrap: true}, false, result{true, true, true}},
 		"unattended":         {Loader{Bootstrap: true, Unattended: true, Handshake: true}, false, result{true, true, true}},
-		"rejoin":             {Loader{Bootstrap: true, Rejoin: true}, false, result{false, true, true}},
+		"rejoin":             {Loader{Bootstrap: true, Rejoin: true}, false, result{false, false, true}}, // marked with its floor
 		"amended":            {Loader{Handshake: true}, true, result{true, true, true}},
 		"restart":            {Loader{}, false, result{false, false, true}},
 		"restart, handshake": {Loader{Handshake: true}, false, result{}},

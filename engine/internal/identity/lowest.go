@@ -108,7 +108,7 @@ func (b *Registry) checkHold(v view, s transport.Standing) error {
 			"build cannot run: restart it without --hold-upgrade (Config.HoldUpgrade), or stop all nodes and upgrade them "+
 			"together", h.by, feature.Lowest)
 	}
-	if supportedIn(s.Details).Level == Level || time.Since(h.since) >= holdWait {
+	if time.Since(h.since) >= holdWait {
 		return nil
 	}
 	for _, m := range v.Members.All() {

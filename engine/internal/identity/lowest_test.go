@@ -55,43 +55,71 @@ func TestOldBuildIsRefused(t *testing.T) {
 
 // The usual rise needs every member, and no fallback is left for a cluster that stays at its old level without one.
 func TestLowestLevelNeedsOnePeer(t *testing.T) {
-	for level := range feature.Lowest {
-		w := newTestNet(t)
-		a, b := w.upgraded(1, level), w.upgraded(2, level)
-		w.together(a, b, true)
-		a.expectLevel(t, feature.Lowest)
-		b.expectLevel(t, feature.Lowest)
+	synctest.Test(t, func(t *testing.T) {
+		for level := range feature.Lowest {
+			w := newTestNet(t)
+			a, b := w.upgraded(1, level), w.upgraded(2, level)
+			w.outwait(a, b)
+			w.together(a, b, true)
+			a.expectLevel(t, feature.Lowest)
+			b.expectLevel(t, feature.Lowest)
+		}
+	})
+}
+
+// outwait lets two upgraded nodes wait in vain for the third member, which might hold the level.
+func (w *testNet) outwait(a, b *testNode) {
+	w.t.Helper()
+	w.together(a, b, false)
+	time.Sleep(holdWait)
+}
+
+// Two upgraded nodes must not raise the level past a running member that holds it.
+func TestHoldOutlastsTwoUpgrades(t *testing.T) {
+	p := newTestNet(t).upgraded(1, 5)
+	if err := p.hears(3, Level, false); err != ErrWait {
+		t.Errorf("before node 2 has answered: %v", err)
 	}
+	if p.hears(2, feature.Lowest, true) == nil || p.hears(3, Level, false) == nil {
+		t.Error("a peer is admitted although node 2 holds the level")
+	}
+	p.expectLevel(t, 5)
 }
 
 // A typed node checks its build against a log without a schema only while its stored level is that of the release which
 // wrote the log. If a handshake raised it, an edited build could drop acknowledged writes, at the latest after a restart.
 func TestTypedNodeTakesTheUsualRise(t *testing.T) {
-	w := newTestNet(t)
-	a, b := w.upgraded(1, feature.Schemas-1), w.upgraded(2, feature.Schemas-1)
-	a.SetSchema("digest", Checking)
-	b.SetSchema("digest", Checking)
-	w.together(a, b, true)
-	if err := a.StoreLowest(); err != nil {
-		t.Fatal(err)
-	}
-	a.expectLevel(t, feature.Schemas-1)
-	a.SetSchema("digest", Offering)
-	b.SetSchema("digest", Offering)
-	w.together(a, b, true)
-	a.RaiseLevel([]wire.NodeID{1, 2}, noLimit)
-	a.expectLevel(t, Level)
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestNet(t)
+		a, b := w.upgraded(1, feature.Schemas-1), w.upgraded(2, feature.Schemas-1)
+		a.SetSchema("digest", Checking)
+		b.SetSchema("digest", Checking)
+		w.outwait(a, b)
+		w.together(a, b, true)
+		if err := a.StoreLowest(); err != nil {
+			t.Fatal(err)
+		}
+		a.expectLevel(t, feature.Schemas-1)
+		a.SetSchema("digest", Offering)
+		b.SetSchema("digest", Offering)
+		w.together(a, b, true)
+		a.RaiseLevel([]wire.NodeID{1, 2}, noLimit)
+		a.expectLevel(t, Level)
+	})
 }
 
 // v0.1.0 and v0.2.0 read no level, so the log must have its mark before the node takes part.
 func TestLogIsMarkedFirst(t *testing.T) {
-	w := newTestNet(t)
-	a, b := w.upgraded(1, 0), w.upgraded(2, 0)
-	a.c.Descriptor.MarkLog = func() error { return syscall.ENOSPC }
-	if err, _ := w.call(a, b); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("without the mark: %v", err)
-	}
-	a.expectLevel(t, 0)
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestNet(t)
+		a, b := w.upgraded(1, 0), w.upgraded(2, 0)
+		w.outwait(a, b)
+		a.c.Descriptor.MarkLog = func() error { return syscall.ENOSPC }
+		if err, _ := w.call(a, b); !errors.Is(err, syscall.ENOSPC) {
+			t.Errorf("without the mark: %v", err)
+		}
+		a.expectLevel(t, 0)
+	})
 }
 
 // One member of v0.9.0 can hold its cluster below the lowest level. A node that admitted another member would end the hold.

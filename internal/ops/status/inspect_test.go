@@ -17,6 +17,7 @@ import (
 	"github.com/paxbench/paxbench/engine/paxos"
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
@@ -112,6 +113,13 @@ func TestStatusBlamesOddNode(t *testing.T) {
 			m[0].Status.StateMachineVersionSupported = 1
 			n[0].report.Links[0] = adminapi.Link{Peer: 2, Error: "no", Reason: "wrong_version"}
 			n[1].report.Links[0] = adminapi.Link{Peer: 1, Error: "no", Reason: "wrong_version"}
+		}},
+		{"held below level 6", []wire.NodeID{2}, func(m members, n nodes) {
+			for i, supported := range []int{feature.Highest, feature.Lowest} {
+				m[i].Status.Level = feature.Lowest - 1
+				m[i].Status.LevelSupported = supported
+				n[i].report.Links[0] = adminapi.Link{Peer: wire.NodeID(2 - i), Error: "no", Reason: "wrong_version"}
+			}
 		}},
 		{"members remove 3", []wire.NodeID{3}, func(_ members, n nodes) {
 			n[0].report.Changed = true

@@ -7,6 +7,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/adminapi"
+	"github.com/paxbench/paxbench/internal/feature"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -73,6 +74,11 @@ func refusedFor(l adminapi.Link, reasons ...transport.Reject) bool {
 	return slices.ContainsFunc(reasons, func(r transport.Reject) bool { return r.String() == l.Reason })
 }
 
+// belowLowest reports whether the node runs below the lowest level although its build supports it, as v0.9.0 can.
+func (m *Member) belowLowest() bool {
+	return m.Status.Level < feature.Lowest && m.Status.LevelSupported >= feature.Lowest
+}
+
 // linkRemedy returns the node to repair and the advice, for the broken link l between two nodes.
 func (s *Status) linkRemedy(from, to *Member, l adminapi.Link) (wire.NodeID, string) {
 	is := func(reasons ...transport.Reject) bool { return refusedFor(l, reasons...) }
@@ -89,6 +95,9 @@ func (s *Status) linkRemedy(from, to *Member, l adminapi.Link) (wire.NodeID, str
 	case is(transport.RejectPlain, transport.RejectNoCert, transport.RejectExpired, transport.RejectAuthority,
 		transport.RejectIdentity):
 		return from.Node, "give each of the two nodes its own valid certificate from the cluster's authority (--tls)"
+	case is(transport.RejectVersion) && from.belowLowest() && to.belowLowest():
+		return behind.Node, fmt.Sprintf("the cluster is held below level %d, at which the new build cannot run: restart "+
+			"the members without --hold-upgrade, or stop all nodes and upgrade them together", feature.Lowest)
 	case is(transport.RejectVersion) && supportsLess(from, to):
 		return from.Node, upgradeRemedy(from.Node)
 	case is(transport.RejectVersion) && supportsLess(to, from):
