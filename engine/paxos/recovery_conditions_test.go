@@ -449,7 +449,7 @@ func TestWhereAReplyEnds(t *testing.T) {
 	rc.adoptVotes(nil)
 	expect(t, "end after a recovery", rc.goal(&request), 3)
 
-	r, rc = doubting(t, "nodes=3", 2, remedy.SawDamage)
+	r, _ = doubting(t, "nodes=3", 2, remedy.SawDamage)
 	request.Incarnations = wire.AppendIncarnation(nil, bestEffortEntry)
 	expect(t, "best-effort reply without an incarnation", healReplyTo(r, &request), "none")
 }
