@@ -19,7 +19,7 @@ var update = flag.Bool("update", false, "promise what the manual shows today, an
 
 const (
 	root         = "../../.."
-	promisedHead = "# What the last release's manual shows. Only a release changes this file; see compat_test.go.\n"
+	promisedHead = "# What the last release's manual shows. Only a release changes it, or a new name for the type of a json line.\n"
 	breaksHead   = "# The lines of promised.txt that no longer hold. Each is followed by \" => \" and by words of its upgrade step,\n" +
 		"# which must be under \"Unreleased\" in CHANGELOG.md.\n"
 )
