@@ -94,8 +94,8 @@ type Config struct {
 	ClusterID uint64
 	// If Load.Groups is not 0, the remote cluster must have exactly that many groups.
 
-	// CleanUp puts the load's keys in a remote cluster under a new prefix, and removes them afterwards. Other systems
-	// always get that.
+	// CleanUp removes the load's keys from a remote cluster afterwards. They are always under a new prefix. It cannot
+	// undo the commands of a workload program.
 	CleanUp bool
 
 	// TLS names the client certificate for the remote cluster, in the form that certs.Beside takes. If it is empty,
@@ -154,6 +154,7 @@ type Config struct {
 func DefaultConfig() Config {
 	return Config{
 		Cluster: Process, Nodes: 3, Fill: FillAuto, Engine: nodeconfig.DefaultSettings(), DataDir: DefaultDataDir,
+		CleanUp: true,
 		Load: load.Config{
 			Clients: 4, Inflight: 1024, Duration: 15 * time.Second, Warmup: 3 * time.Second, Keys: 100_000,
 			HistoryKeys: historyKeysDefault,
@@ -165,8 +166,10 @@ func DefaultConfig() Config {
 // foreign reports whether the system under test is not this engine.
 func (c *Config) foreign() bool { return c.System != "" && c.System != Own }
 
-// cleansUp reports whether CleanUp applies.
-func (c *Config) cleansUp() bool { return c.CleanUp && c.Cluster == Remote && !c.foreign() }
+// cleansUp reports whether the run removes its keys from a running cluster of this engine.
+func (c *Config) cleansUp() bool {
+	return c.CleanUp && c.Cluster == Remote && !c.foreign() && c.Load.SM == load.KV
+}
 
 // leader returns the node that is to lead, or 0.
 func (c *Config) leader() int {
@@ -282,7 +285,7 @@ func newClusterID() wire.ClusterID { return wire.ClusterID(rand.Uint64() | 1) }
 // These are the values of Config.Fill.
 const (
 	// FillAuto writes all keys if they total at most FillBytesMax with their values, and Config.Network carries that in
-	// 10 s. A remote cluster keeps the data after the run, so FillAuto fills it only if the load both reads and writes.
+	// 10 s. It fills a remote cluster only if the load reads.
 	FillAuto   = own.FillAuto
 	FillAlways = own.FillAlways
 	FillNever  = own.FillNever

@@ -76,7 +76,6 @@ func TestCleanUp(t *testing.T) {
 	g, c := service(t, kv.New())
 	key := load.AppendKey(nil, 0)
 	execute(t, g, kv.AppendPut(nil, key, []byte("mine")))
-	c.CleanUp = true
 	runSafely(t, c)
 	c.hooks.Cluster = func(*launch.Cluster) { execute(t, g, kv.AppendCompact(nil)) }
 	runSafely(t, c)
@@ -92,17 +91,29 @@ func TestCleanUp(t *testing.T) {
 	}
 }
 
+// TestKeptKeysAreTheLoadsOwn checks that a load that keeps its keys does not overwrite the application's either.
+func TestKeptKeysAreTheLoadsOwn(t *testing.T) {
+	t.Parallel()
+	g, c := service(t, kv.New())
+	key := load.AppendKey(nil, 0)
+	execute(t, g, kv.AppendPut(nil, key, []byte("mine")))
+	c.CleanUp = false
+	c.Fill = FillAlways
+	runSafely(t, c)
+	execute(t, g, kv.AppendCAS(nil, key, []byte("mine"), nil))
+	if size := g.StateSize(); int(size.Keys) != 1+c.Load.Keys {
+		t.Errorf("%+v", size)
+	}
+}
+
 // TestQuota checks each way in which a load can meet the store's quota.
 func TestQuota(t *testing.T) {
 	t.Parallel()
 	g, c := service(t, kv.New())
-	execute(t, g, kv.AppendQuota(nil, 5000))
+	execute(t, g, kv.AppendQuota(nil, 7000))
 	c.Fill = FillAlways
-	runSafely(t, c)
-	runSafely(t, c) // the keys fit only once
-
 	c.Load.Keys = 100
-	if _, err := Run(t.Context(), c); err == nil || !strings.Contains(err.Error(), "quota") || g.StateSize().Keys != 50 {
+	if _, err := Run(t.Context(), c); err == nil || !strings.Contains(err.Error(), "quota") || g.StateSize().Keys != 0 {
 		t.Errorf("too many keys: %v, %+v", err, g.StateSize())
 	}
 
@@ -118,7 +129,7 @@ func TestQuota(t *testing.T) {
 	c.Load.Keys, c.Load.HistoryKeys = 200, 200
 	c.Load.Reads, c.Load.ReadMode = 0.3, load.ReadLog
 	c.hooks.Cluster = func(*launch.Cluster) { execute(t, g, kv.AppendQuota(nil, 1)) }
-	if r := runSafely(t, c); !slices.Contains(r.Validity.Codes, reason.NotExecuted) || r.Store.FoundValueBytes != 16 {
+	if r := runSafely(t, c); !slices.Contains(r.Validity.Codes, reason.NotExecuted) {
 		t.Errorf("refused writes: %+v, %+v", r.Validity, r.Store)
 	}
 }
@@ -127,7 +138,8 @@ func TestQuota(t *testing.T) {
 func TestInsertsInFlightLeaveSpace(t *testing.T) {
 	t.Parallel()
 	g, c := service(t, kv.New())
-	execute(t, g, kv.AppendQuota(nil, 1000))
+	execute(t, g, kv.AppendQuota(nil, 1400))
+	c.CleanUp = false
 	c.Workload = "ycsb-d"
 	c.Load = load.Config{Clients: 4, Inflight: 1024, Keys: 5, Ops: 4000}
 	if r := runSafely(t, c); !slices.Contains(r.Validity.Codes, reason.NearQuota) {
@@ -150,7 +162,7 @@ func TestCreatedKeysAfterDeletions(t *testing.T) {
 	execute(t, g, kv.AppendCompact(nil))
 	execute(t, g, kv.AppendDelete(nil, load.AppendKey(nil, 1)))
 	c.Load.Keys, c.Load.HistoryKeys = 5, 5
-	if s := runSafely(t, c).Store; s.Inserts != 4 {
+	if s := runSafely(t, c).Store; s.Inserts != 5 {
 		t.Errorf("%+v", s)
 	}
 }

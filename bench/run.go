@@ -66,6 +66,7 @@ func (c Config) subject() (*runner.Config, runner.Subject) {
 	if c.foreign() {
 		return rc, foreign.New(rc, foreign.Config{
 			System: c.System, Options: c.SystemOptions, Targets: c.Targets, History: c.History, Unwritten: c.unwritten,
+			CleanUp: c.CleanUp,
 			// Filling another system takes long, so FillAuto does it only for a load that reads.
 			Fill: c.Fill == FillAlways || c.Fill != FillNever && c.Load.Reads > 0 &&
 				float64(c.Load.Keys)*(load.KeySize+c.Load.Values.Sizes.Mean()) <= c.fillBytesMax(),

@@ -93,10 +93,10 @@ func (c *Config) Settings() setting.Table {
 			NoLockstep: true, NoSlices: true,
 			Usage: "stop after this many measured operations; 0 means that --duration decides"},
 		{Name: "fill", Value: &c.Fill, Choices: Fills, Record: "extra.fill", Ignored: noKeys,
-			Usage: "whether to write the missing keys before the warm-up; auto does so if all keys and values take " +
+			Usage: "whether to write the keys before the warm-up; auto does so if all keys and values take " +
 				"at most " +
 				load.FormatBytes(FillBytesMax) + " and cross --link-bandwidth in 10s, but on a running cluster " +
-				"only if the load both reads and writes, or reads with --clean-up"},
+				"only if the load reads"},
 		{Name: "arrival", Value: setting.Parsed(&c.Load.Arrival, load.ParseArrival), Kind: "uniform|poisson",
 			Suggest: enum(load.ParseArrival), Record: "arrival", Ignored: closedLoop,
 			NoLockstep: true,

@@ -38,7 +38,5 @@ func (c *Config) validateWorkload(bad func(wrong bool, format string, args ...an
 	bad(program && c.foreign(), "--workload %s sends commands of paxbench's engine; with --system, use ycsb-a to ycsb-f",
 		c.Workload)
 	bad(program && c.Load.ReadMode == load.ReadLog, "--read-mode log: a workload's reads are queries; use quorum, lease or stale")
-	bad(c.cleansUp() && (program || c.Load.SM != load.KV),
-		"--clean-up removes the load's own keys, and cannot undo the commands of a program or of --sm null; leave it out")
 	bad(ycsb && c.Fill == FillNever, "--fill never: --workload %s reads the keys that fill the store", c.Workload)
 }

@@ -2,6 +2,7 @@ package commands
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/paxbench/paxbench/bench"
 	"github.com/paxbench/paxbench/bench/internal/experiment"
@@ -24,24 +25,19 @@ Nodes may be down, hang, crash or come back during the load. load reports the no
 measuring as long as there is a leader, and reads back from the replicas that it can reach. The report lists the
 replicas that it could not check, and describes each outage as run describes an injected fault.
 
-A load that both reads and writes first fills the store: it writes each of its --keys that is missing, and these keys
-stay in the cluster. --fill never skips this. With --reads 1, load writes nothing unless you give --fill always or
---clean-up.
+The load uses keys of its own, under a new prefix, and removes them afterwards; --clean-up=false keeps them. Their
+names take space until 'paxbench kv compact', and each round adds its own. A load that reads first writes each of its
+--keys, unless you give --fill never. load refuses to start if its keys do not fit into 70% of the store's --kv-quota,
+and stops once it has taken the store beyond that.
 
-No other client should write the load's keys (k00000000, k00000001, ...) during the run, because the audit would count
-those writes as duplicates. On a cluster that holds an application's data, give --clean-up: the load then uses new keys,
-and removes them. Their names take space until 'paxbench kv compact', and each round adds its own. load refuses to start
-if its keys do not fit into 70% of the store's --kv-quota, and stops once it has taken the store beyond that.
-
-With --system, --targets lists the client addresses of that system's nodes, and --cluster-id is not needed. The load
-then uses keys of its own, and removes them afterwards. --system-option sets up TLS and a login: tls-ca, tls-cert,
-tls-key, tls-server-name, user and password-file.`,
+With --system, --targets lists the client addresses of that system's nodes, and --cluster-id is not needed.
+--system-option sets up TLS and a login: tls-ca, tls-cert, tls-key, tls-server-name, user and password-file.`,
 		Example: `  paxbench load --targets 127.0.0.1:7001 --cluster-id 7
   paxbench load --targets 127.0.0.1:7001,127.0.0.1:7002 --cluster-id 7 --duration 1m -o load.json
   paxbench load --system etcd --targets 127.0.0.1:2379`,
 		Args: cli.NoArgs,
 	}
-	cli.Common(cmd, "targets cluster-id tls clean-up rate duration timeout clients value-size reads slo rounds output format")
+	cli.Common(cmd, "targets cluster-id tls rate duration timeout clients value-size reads slo rounds output format")
 	fs, repeat := cmd.Flags(), &experiment.Repeat{Rounds: 1}
 	cli.Add(fs, loadTable(&c.Config), roundsTable(repeat), historyTable(&c.Config),
 		disturbedTable(&c.output), shortOutputTable(&c.output, "the full record", runFormats))
@@ -72,7 +68,10 @@ func loadTable(c *bench.Config) setting.Table {
 		{Name: "groups", Value: &c.Load.Groups, Range: run.Only("groups")[0].Range,
 			Usage: "fail unless the cluster has this many groups; by default the load uses all groups that it finds"},
 		{Name: "clean-up", Value: &c.CleanUp,
-			Usage: "put the load's keys under a new prefix, and remove them afterwards, as is always done with --system"},
+			Ignored: setting.When(func(setting.Flags) bool {
+				return c.Engine.StateMachine == "null" || strings.Contains(c.Workload, "/")
+			}, "the commands of a program or of --sm null cannot be undone"),
+			Usage: "remove the load's keys afterwards; --clean-up=false keeps them, under the prefix that the load logs"},
 	}), slices.DeleteFunc(slices.Clone(run), func(s setting.Setting) bool { return s.Section != setting.Load }),
 		run.Only("system system-option load-hosts ssh host-dir slo history-keys profile"))
 }

@@ -72,14 +72,14 @@ func (f *submission) results(r *Reply, measured uint32) (refused int, hasResults
 		return f.answers(r.Answers, measured)
 	case f.query:
 		if measured == 0 {
-			f.countLookup(r.Result, 0, true)
+			f.countLookup(r.Result, true)
 		}
 		return 0, len(ops) == 1 && ops[0].TakeAnswer(r.Result)
 	}
 	kinds := f.readCursor()
 	one := func(at uint32, result []byte) {
 		if read := kinds.isRead(at); at >= measured {
-			f.countLookup(result, at, read)
+			f.countLookup(result, read)
 		}
 		if !expected(result) {
 			refused++
@@ -120,7 +120,7 @@ func (f *submission) answers(from Answers, measured uint32) (refused int, hasRes
 			return refused, hasResults && len(ops) == 0 && len(f.ops) > 0
 		}
 		if at >= measured {
-			f.countLookup(answer, at, true)
+			f.countLookup(answer, true)
 		}
 		if !expected(answer) {
 			refused++
@@ -141,8 +141,8 @@ type Lookups struct {
 	Updates, Inserts uint64 // writes to an existing key, and writes that created the key
 }
 
-// countLookup classifies the operation at position at. Its result starts with a status byte, followed by the key's version.
-func (f *submission) countLookup(result []byte, at uint32, read bool) {
+// countLookup classifies an operation. Its result starts with a status byte, followed by the key's version.
+func (f *submission) countLookup(result []byte, read bool) {
 	l := &f.lookups
 	if len(result) < 2 {
 		return
@@ -153,26 +153,21 @@ func (f *submission) countLookup(result []byte, at uint32, read bool) {
 	case status != kv.StatusOK:
 	case read:
 		l.Hits++
-	case f.created(at, result[1:]):
+	case f.created(result[1:]):
 		l.Inserts++
 	default:
 		l.Updates++
 	}
 }
 
-// created reports whether the write at position at, which got the encoded version, created its key.
-func (f *submission) created(at uint32, encoded []byte) bool {
+// created reports whether the write that got the encoded version created its key.
+func (f *submission) created(encoded []byte) bool {
 	plan := f.driver.worker.run.config.plan()
 	if plan.PurgedVersions == nil {
 		return encoded[0] == 1
 	}
-	reads, _ := slices.BinarySearch(f.readAt, at)
-	first, ok := plan.FirstVersions[f.keys[int(at)-reads]]
-	if !ok {
-		first = plan.PurgedVersions[f.group-1] + 1
-	}
 	version, _ := binary.Uvarint(encoded)
-	return version == first
+	return version == plan.PurgedVersions[f.group-1]+1
 }
 
 func (l *Lookups) add(o Lookups) {

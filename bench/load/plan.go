@@ -8,11 +8,9 @@ type Plan struct {
 	// KeyPrefix precedes the name of each key.
 	KeyPrefix string
 
-	// PurgedVersions and FirstVersions let a load recognize the write that creates a key in a store with deletions. Its
-	// version is one above its group's entry in PurgedVersions, unless FirstVersions has the key. There, 0 means that the
-	// key exists.
+	// PurgedVersions lets a load recognize the write that creates a key in a store with deletions. Its version is one
+	// above its group's entry.
 	PurgedVersions []uint64
-	FirstVersions  map[uint32]uint64
 
 	// InsertsMax, if set, limits the keys that YCSB adds. Further inserts overwrite the earlier ones.
 	InsertsMax uint64

@@ -9,7 +9,7 @@ type Store struct {
 	Full   bool   `json:"full"`
 	Filled uint64 `json:"filled"`
 	// FoundValueBytes is the mean size of some values that a running cluster already had under the keys of a load that
-	// reads. It is 0 if there were none.
+	// reads. Only old records have it, because a load now has keys of its own.
 	FoundValueBytes int `json:"found_value_bytes,omitempty"`
 
 	// These fields count the operations of Latencies.Response by whether their key existed.

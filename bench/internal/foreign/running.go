@@ -41,7 +41,7 @@ func (s *subject) attach(ctx context.Context) error {
 		return err
 	}
 	s.run.Nodes = len(c.question.Cluster.Nodes)
-	s.run.Log("the load's keys go under %s, and are removed afterwards", c.question.Cluster.Namespace)
+	s.run.LogPrefix(c.question.Cluster.Namespace, s.config.CleanUp)
 	err := s.prepare(ctx, reachLimit)
 	if err == nil && s.run.Nodes > 1 {
 		_, err = ask[bool](ctx, c.remote, "Mark", c.question, reachLimit+identifyLimit)

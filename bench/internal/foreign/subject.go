@@ -34,6 +34,7 @@ type Config struct {
 	Options   map[string]string
 	Targets   []string
 	Fill      bool // write every key before the load
+	CleanUp   bool
 	History   string
 	Unwritten func(error)
 }
@@ -297,7 +298,7 @@ func (s *subject) Close(bool) error {
 	if c.mesh != nil {
 		err = errors.Join(err, c.mesh.Close())
 	}
-	if s.touched {
+	if s.touched && s.config.CleanUp {
 		err = errors.Join(err, s.remove())
 	}
 	if c.remote != nil && c.remote != c.local {

@@ -41,9 +41,6 @@ type verdict struct {
 // Audit verifies the history and reads back the acknowledged writes.
 func (r *Subject) Audit(ctx context.Context, loaded *load.Result) error {
 	r.loaded = loaded
-	for key, version := range r.base.live {
-		loaded.Ledger.Baseline(key, version)
-	}
 	if len(r.config.Faults) > 0 && r.collector != nil {
 		r.collector.installs(ctx, r.spent.nodes)
 	}

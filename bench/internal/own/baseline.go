@@ -1,7 +1,6 @@
 package own
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -18,12 +17,10 @@ import (
 	"github.com/paxbench/paxbench/wire"
 )
 
-// baseline describes the load's keys in a running cluster before the load.
+// baseline describes the versions at which new keys start in a running cluster.
 type baseline struct {
-	live, deleted map[uint32]uint64 // their versions
-	purged        []uint64          // each group's highest purged version, above which new keys start
-	restored      []uint64          // each group's kv.Stats.Base
-	valueBytes    int               // the mean size of a sample of their values, or 0 if none was taken
+	purged   []uint64 // each group's highest purged version, above which new keys start
+	restored []uint64 // each group's kv.Stats.Base
 }
 
 // querier sends a query to one replica of a group.
@@ -37,11 +34,11 @@ func (r *Subject) prepareStore(ctx context.Context) error {
 	if err := r.choosePrefix(ctx); err != nil {
 		return err
 	}
-	defer r.config.Waiting(func() string { return "the current versions of the load's keys" })()
+	defer r.config.Waiting(func() string { return "the store's versions and free space" })()
 	for begun := time.Now(); ; {
 		points, err := r.readPoints(ctx)
-		if err == nil {
-			err = r.readBaseline(ctx, points)
+		if err == nil && r.config.Load.SM == load.KV {
+			r.base.purged, err = r.purgedVersions(ctx, points)
 		}
 		var rooms []room
 		if err == nil {
@@ -86,87 +83,11 @@ func (r *Subject) eachGroup(ctx context.Context, from []admin.ReadPoint, fn func
 	return nil
 }
 
-func (r *Subject) readBaseline(ctx context.Context, from []admin.ReadPoint) (err error) {
-	c, b := r.config, &r.base
-	if c.Load.SM != load.KV {
-		return nil
+// setPurgedVersions records in plan which versions the keys get when they are created, unless that is always 1.
+func (b *baseline) setPurgedVersions(plan *load.Plan) {
+	if b.purged != nil && slices.Max(b.purged) > 0 {
+		plan.PurgedVersions = b.purged
 	}
-	*b = baseline{live: map[uint32]uint64{}, deleted: map[uint32]uint64{}}
-	if b.purged, err = r.purgedVersions(ctx, from); err != nil || c.CleanUp { // a new prefix has no keys
-		return err
-	}
-	err = r.eachGroup(ctx, from, func(_ int, query querier) error { return b.addVersions(query, c) })
-	if err != nil || c.Load.Reads == 0 {
-		return err
-	}
-	return r.sampleValues(ctx, from)
-}
-
-// addVersions adds the keys of one group.
-func (b *baseline) addVersions(query querier, c *Config) error {
-	for from := uint64(0); ; {
-		answer, err := query(kv.AppendQueryScan(nil, from, kv.ScanRowsMax, false))
-		if err != nil {
-			return err
-		}
-		page, err := kv.DecodeScanPage(answer)
-		if err != nil {
-			return err
-		}
-		for row, ok := page.Next(); ok; row, ok = page.Next() {
-			if key, ours := c.parseKey(row.Key); ours && row.Present {
-				b.live[key] = row.Version
-			} else if ours {
-				b.deleted[key] = row.Version
-			}
-		}
-		if page.Err() != nil || page.NextRow == 0 {
-			return page.Err()
-		}
-		from = page.NextRow
-	}
-}
-
-// setFirstVersions records in plan which versions the keys get when they are created, unless that is always 1.
-func (b *baseline) setFirstVersions(plan *load.Plan, c *Config) {
-	if b.purged == nil || slices.Max(b.purged) == 0 && len(b.deleted) == 0 {
-		return
-	}
-	plan.PurgedVersions = b.purged
-	plan.FirstVersions = map[uint32]uint64{}
-	for key, version := range b.deleted {
-		plan.FirstVersions[key] = version + 1
-	}
-	for key, version := range b.live {
-		if version <= b.purged[c.groupOf(key)] { // an update could reach the version of a new key
-			plan.FirstVersions[key] = 0
-		}
-	}
-}
-
-// sampleValues finds the size of the values that the load will read, which an earlier load has chosen.
-func (r *Subject) sampleValues(ctx context.Context, from []admin.ReadPoint) error {
-	const sampleKeys = 32
-	byGroup, n, sum := map[int][]uint32{}, 0, 0
-	for key := range r.base.live {
-		if int(key) < r.config.Load.Keys && n < sampleKeys {
-			g := r.config.groupOf(key)
-			byGroup[g] = append(byGroup[g], key)
-			n++
-		}
-	}
-	err := r.eachGroup(ctx, from, func(g int, query querier) error {
-		for _, key := range byGroup[g] {
-			a, err := query.get(r.config.keyName(key))
-			if err != nil {
-				return err
-			}
-			sum += len(a.Value)
-		}
-		return nil
-	})
-	r.base.valueBytes = sum / max(n, 1)
-	return err
 }
 
 func (query querier) get(key []byte) (kv.GetAnswer, error) {
@@ -201,9 +122,6 @@ func (r *Subject) allowForCompaction(ctx context.Context, from []admin.ReadPoint
 	hidden.In(r.loaded.Ledger).RestoredVersion = func(key uint32) uint64 { return b.restored[r.config.groupOf(key)] }
 	hidden.In(r.loaded.Ledger).AbsentVersions = func(key uint32) (lowest, highest uint64) {
 		g := r.config.groupOf(key)
-		if version, ok := b.deleted[key]; ok {
-			return version, max(version, now[g])
-		}
 		return b.purged[g], now[g]
 	}
 	if slices.Equal(b.purged, now) || r.filled.full || r.config.Load.Reads == 0 {
@@ -223,11 +141,4 @@ func (c *Config) keyName(key uint32) []byte { return load.AppendKey([]byte(c.key
 // groupOf returns the zero-based group of a key.
 func (c *Config) groupOf(key uint32) int {
 	return int(kv.GroupOf(c.keyName(key), max(c.Load.Groups, 1))) - 1
-}
-
-func (c *Config) parseKey(name []byte) (key uint32, ours bool) {
-	if rest, ok := bytes.CutPrefix(name, []byte(c.keyPrefix())); ok {
-		return load.ParseKey(rest)
-	}
-	return 0, false
 }

@@ -17,23 +17,28 @@ import (
 // stoppedCleanUp is how long the removal of the keys may take once the user has stopped the run.
 const stoppedCleanUp = 5 * time.Second
 
-// choosePrefix gives the load keys of its own, if they are to be removed afterwards.
+// choosePrefix gives the load keys of its own, so that it cannot touch an application's.
 func (r *Subject) choosePrefix(ctx context.Context) error {
 	c := r.config
-	if !c.CleanUp {
-		if c.Load.SM == load.KV && c.writesMax() > 0 {
-			c.Log("the load overwrites the keys from %s up, and leaves them; --clean-up uses new keys, and removes them", c.keyName(0))
-		}
+	if c.Load.SM != load.KV {
 		return nil
 	}
 	prefix := "paxbench-" + strings.ToLower(rand.Text()[:12]) + "/"
-	if _, err := r.deleteKeys(ctx, prefix); err != nil { // check first: older clusters cannot delete a prefix
-		return fmt.Errorf("bench: --clean-up: the load could not remove its keys, so it wrote none: %w", err)
+	if c.removesKeys() {
+		if _, err := r.deleteKeys(ctx, prefix); err != nil { // check first: older clusters cannot delete a prefix
+			return fmt.Errorf("bench: the load could not remove its keys, so it wrote none (--clean-up=false keeps "+
+				"them, and --reads 1 --fill never needs none): %w", err)
+		}
 	}
 	hidden.In(&c.Load).KeyPrefix = prefix
-	c.Log("the load's keys go under %s, and are removed afterwards", prefix)
+	if c.writesMax() > 0 {
+		c.LogPrefix(prefix, c.CleanUp)
+	}
 	return nil
 }
+
+// removesKeys is false for a load that writes nothing, which may lack the permission to delete.
+func (c *Config) removesKeys() bool { return c.CleanUp && c.writesMax() > 0 }
 
 // keyPrefix returns the prefix that choosePrefix has chosen, or "".
 func (c *Config) keyPrefix() string { return hidden.In(&c.Load).KeyPrefix }
@@ -42,7 +47,7 @@ func (c *Config) keyPrefix() string { return hidden.In(&c.Load).KeyPrefix }
 // application's missing keys have.
 func (r *Subject) cleanUp() {
 	c := r.config
-	if !c.CleanUp || c.keyPrefix() == "" {
+	if !c.removesKeys() || c.keyPrefix() == "" {
 		return
 	}
 	defer c.Waiting(func() string { return "the removal of the load's keys" })()

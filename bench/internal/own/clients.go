@@ -140,7 +140,7 @@ func (g *generator) Answer(ctx context.Context, text []byte) ([]byte, error) {
 	if r.Fill {
 		var err error
 		if g.load.Part.First == 0 {
-			g.filled, err = fill(ctx, g.nodes, &g.load, nil, &g.tally)
+			g.filled, err = fill(ctx, g.nodes, &g.load, &g.tally)
 		}
 		return strconv.AppendUint(nil, g.filled.keys, 10), err
 	}

@@ -142,7 +142,7 @@ func (r *Subject) Run(ctx context.Context, l load.Config) (*load.Result, error) 
 	plan := hidden.In(&l)
 	plan.KeyPrefix = r.config.keyPrefix()
 	plan.InsertsMax = r.guard.insertsMax
-	r.base.setFirstVersions(plan, r.config)
+	r.base.setPurgedVersions(plan)
 	ctx, release := r.guarded(ctx)
 	loaded, err := driver.Run(ctx, l)
 	release()

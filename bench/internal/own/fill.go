@@ -48,15 +48,14 @@ func (c *Config) storeBytes() float64 {
 // wantsFill reports whether the settings ask for the store to be filled. The caller must still check the size limit.
 func (c *Config) wantsFill() bool {
 	return c.Load.SM == load.KV && c.Fill != FillNever &&
-		(c.Fill == FillAlways || !c.Running || c.Load.Reads > 0 && (c.Load.Reads < 1 || c.CleanUp))
+		(c.Fill == FillAlways || !c.Running || c.Load.Reads > 0)
 }
 
 func (c *Config) tooLargeToFill() bool { return c.Fill != FillAlways && c.storeBytes() > c.FillBytes }
 
-// fill writes the keys of the load, except those in existing. It uses its own sessions. It counts a key when it
+// fill writes the keys of the load. It uses its own sessions. It counts a key when it
 // queues the write, which is a few blocks ahead of the acknowledgements.
-func fill(ctx context.Context, nodes admin.Nodes, of *load.Config, existing map[uint32]uint64,
-	tally *runner.Tally) (filled, error) {
+func fill(ctx context.Context, nodes admin.Nodes, of *load.Config, tally *runner.Tally) (filled, error) {
 	l := load.Config{Clients: 1, Groups: of.Groups, Keys: of.Keys, Values: of.Values, Seed: of.Seed}
 	hidden.In(&l).KeyPrefix = hidden.In(of).KeyPrefix
 	targets, err := dial(ctx, nodes, nil, l)
@@ -64,9 +63,9 @@ func fill(ctx context.Context, nodes admin.Nodes, of *load.Config, existing map[
 		return filled{}, err
 	}
 	tally.Restart(l.Keys)
-	ledger, err := load.Fill(ctx, l, targets, func(key uint32) bool {
+	ledger, err := load.Fill(ctx, l, targets, func(uint32) bool {
 		tally.Done.Add(1)
-		return existing[key] > 0
+		return false
 	})
 	if err = errors.Join(err, load.Close(targets)); err != nil {
 		return filled{}, fmt.Errorf("bench: filling the store (--fill never skips this): %w", err)
@@ -81,15 +80,11 @@ func (r *Subject) fill(ctx context.Context) (err error) {
 	if !c.wantsFill() || c.tooLargeToFill() {
 		return nil
 	}
-	if c.Running && !c.CleanUp {
-		c.Log("filling the store: writing any of the load's %s keys that are missing; they stay in the cluster "+
-			"(--fill never skips this)", result.Count(float64(c.Load.Keys)))
-	}
 	tally, over := c.Counting("the store to be filled")
 	defer over()
 	begun := time.Now()
 	if r.cluster == nil || r.site.Load[0].Direct() {
-		r.filled, err = fill(ctx, r.nodes, &c.Load, r.base.live, tally)
+		r.filled, err = fill(ctx, r.nodes, &c.Load, tally)
 	} else {
 		var keys []uint64
 		if keys, err = ask[uint64](ctx, r.generators, request{Fill: true}, tally); err == nil {
@@ -124,13 +119,6 @@ func (r *Subject) describeStore(out *result.Result) {
 		out.Store = &result.Store{}
 	}
 	out.Store.Full, out.Store.Filled = r.filled.full, r.filled.keys
-	out.Store.FoundValueBytes = r.base.valueBytes
-	if c.Fill != FillNever && !c.wantsFill() && out.Store.Misses > 0 {
-		out.Validity.Notes = append(out.Validity.Notes, fmt.Sprintf(
-			"%s of %s reads found no value, because a read-only load does not fill a running cluster; "+
-				"--fill always writes the missing keys first",
-			result.Count(float64(out.Store.Misses)), result.Count(float64(out.Store.Hits+out.Store.Misses))))
-	}
 	if c.wantsFill() && c.tooLargeToFill() {
 		out.Validity.Notes = append(out.Validity.Notes, fmt.Sprintf(
 			"the store was not filled first, because its keys and values take %s; use fewer --keys, or --fill always",

@@ -121,33 +121,8 @@ func (r *Subject) readRooms(ctx context.Context, from []admin.ReadPoint) ([]room
 			return err
 		}
 		s.growth = min(keys()[g], c.writesMax()) * c.keyBytes()
-		if s.growth <= s.free() || len(r.base.live) == 0 {
-			return nil
-		}
-		reused, err := c.reusedBytes(query)
-		s.growth = min(s.growth, keys()[g]*c.keyBytes()-reused)
-		return err
+		return nil
 	})
-}
-
-// reusedBytes returns the space that the load's keys already take in a group, up to keyBytes each.
-func (c *Config) reusedBytes(query querier) (sum float64, err error) {
-	prefix := []byte(c.keyPrefix() + "k0")
-	for page := (kv.RangePage{More: true}); page.More; {
-		answer, err := query(kv.AppendQueryLive(nil, prefix, page.Next, 0, 0))
-		if err != nil {
-			return 0, err
-		}
-		if page, err = kv.DecodeRangePage(answer); err != nil {
-			return 0, err
-		}
-		for _, row := range page.Rows {
-			if key, ours := c.parseKey(row.Key); ours && int(key) < c.Load.Keys {
-				sum += min(float64(len(row.Key)+len(row.Value)+keyOverhead), c.keyBytes())
-			}
-		}
-	}
-	return sum, nil
 }
 
 // admit returns an error if the load does not fit, and otherwise arms the guard if the load can grow the store.

@@ -159,3 +159,12 @@ type Timed interface {
 	// Breakdown returns the argument for result.Result.SetBreakdown. It covers the latest Watch.
 	Breakdown() result.Breakdown
 }
+
+// LogPrefix says where in a running cluster the load's keys go, so that the user can remove them.
+func (c *Config) LogPrefix(prefix string, removed bool) {
+	if removed {
+		c.Log("the load's keys go under %s, and are removed afterwards", prefix)
+	} else {
+		c.Log("the load's keys go under %s, and stay in the cluster", prefix)
+	}
+}
