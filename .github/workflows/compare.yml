@@ -2,7 +2,8 @@ name: compare
 
 # A pull request against its base: both built and measured in one job, on one machine. The exact counts (fsyncs, messages,
 # bytes, allocations per command) come first; then the times of both, interleaved. A regression fails the job,
-# and so does a side that crashes, does not start or cannot keep up with the load.
+# and so does a side that crashes, does not start or cannot keep up with the load. An inconclusive comparison is repeated
+# once, and then fails the job too.
 on:
   pull_request:
 
@@ -16,7 +17,7 @@ concurrency:
 jobs:
   compare:
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v6
         with:
@@ -30,18 +31,17 @@ jobs:
           BASE: ${{ github.event.pull_request.base.sha }}
         run: |
           set +e
-          bench/compare/revisions.sh "$BASE" --threshold 5% --detect 10% --format markdown -o compare.json > compare.md
-          code=$?
+          for attempt in 1 2; do
+            bench/compare/revisions.sh "$BASE" --threshold 5% --detect 10% --format markdown -o compare.json > compare.md
+            code=$?
+            [ "$code" = 6 ] || break
+            echo "::warning::comparison $attempt of 2 is inconclusive: $(jq -r '.reasons[0]' compare.json)"
+          done
           cat compare.md >> "$GITHUB_STEP_SUMMARY"
           cat compare.md
           go run ./cmd/paxbench report --format html -o compare.html compare.json
           go run ./cmd/paxbench report --format junit -o compare.xml compare.json
           jq -r '.undecided[]? | "::warning::undecided: " + .' compare.json
-          # 6 means inconclusive. That passes only if the machine was the cause, and not if a side failed the load.
-          if [ "$code" = 6 ] && [ "$(jq -r .cause compare.json)" = machine ]; then
-            echo "::warning::the comparison is inconclusive: the machine was too noisy to decide"
-            exit 0
-          fi
           exit "$code"
       - name: keep the report
         if: always()

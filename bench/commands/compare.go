@@ -60,7 +60,7 @@ func newCompare(a *app) *cobra.Command {
 A side is a build, flags of run, or a configuration file of run or serve: give two *.yaml files, or --config in --a
 and --b. The report is the verdict and one table; -v shows the rest.
 Alternatively it compares two record files, or two directories of them (all *.json files, which must share one
-configuration). A file may hold several records.
+configuration). A file may hold several records. Copies of a record are refused.
 
 Measurements come in pairs. For each pair, both clusters run at the same time, and the load alternates between them in
 the order A B, B A, A B, and so on. Each side gets --slices slices of length --slice, so background noise affects both
@@ -82,12 +82,13 @@ more than the tolerance. Counts measured under load can also fail the comparison
 
 Timings are compared by the ratio B/A of each pair, using the Hodges-Lehmann estimate and the confidence interval of
 the Wilcoxon signed-rank test. Given enough pairs, the intervals of all gates hold jointly at 95%. A timing is a
-regression only if its whole interval lies beyond --threshold. The 'detects' column is the minimum detectable effect.
+regression if its whole interval lies beyond --threshold, or if B is worse in every run and far worse in the median.
+The 'detects' column is the minimum detectable effect.
 With fewer than 6 usable runs per side, the result is inconclusive.
 
 A pair that the machine disturbed is kept, and widens the intervals. The line UNDECIDED names each gate whose interval
 leaves room for a regression. Runs and slices with too few samples are repeated for longer. It is a regression if B
-fails the load where A does not, has more failed or unknown operations, crashes or does not start. More than half of B's
+crashes or does not start, or fails the load or operations significantly more often than A. More than half of B's
 usable runs must meet each --slo.
 
 Recorded sets are not paired, so they use the interval of the Mann-Whitney test. They may come from several hosts or
@@ -237,6 +238,10 @@ func (a *app) compareRecorded(c *compareConfig, paths []string) error {
 			return cli.Usagef("%v", err)
 		}
 	}
+	note, err := compare.CheckCopies([2]string(paths), sets)
+	if err != nil {
+		return cli.Usagef("%v", err)
+	}
 	a.Begin()
 	r, err := compare.Recorded(sets[0], sets[1], c.force, c.plan.Options)
 	if errors.As(err, new(*compare.HostError)) {
@@ -244,6 +249,9 @@ func (a *app) compareRecorded(c *compareConfig, paths []string) error {
 	}
 	if err != nil {
 		return err
+	}
+	if note != "" {
+		r.Notes = append(r.Notes, note)
 	}
 	r.LabelA, r.LabelB = cmp.Or(c.names[0], paths[0]), cmp.Or(c.names[1], paths[1])
 	return a.finish(r, &c.output, false)
@@ -270,6 +278,11 @@ type side struct {
 }
 
 func (a *app) compareRuns(c *compareConfig) error {
+	for i, flag := range []string{"binary-a", "binary-b"} {
+		if c.fs.Changed(flag) && c.binaries[i] == "" { // often a variable that a script has not set
+			return cli.Usagef("--%s is empty; give the path of a build, or leave the flag out to use this one", flag)
+		}
+	}
 	bothNamed := c.fs.NArg() > 0 || c.fs.Changed("a") && c.fs.Changed("b")
 	if c.flags[0] == c.flags[1] && c.binaries[0] == c.binaries[1] && !bothNamed {
 		return cli.Usagef("compare needs two sides: --a 'FLAGS' --b 'FLAGS', --binary-a F --binary-b F, or two " +

@@ -25,6 +25,7 @@ func TestScenarioUsage(t *testing.T) {
 		{[]string{"compare", "--a", "--value-size 'x", "--b", ""}, "a quote is not closed"},
 		{[]string{"compare", "--a", "8", "--b", ""}, "is not a flag"},
 		{[]string{"compare", "--binary-a", "/nonexistent/paxbench", "--a", "", "--b", ""}, "--binary-a"},
+		{[]string{"compare", "--binary-a", "", "--b", "--window 8"}, "--binary-a is empty"},
 		{[]string{"compare", "--threshold", "300%"}, "a share below 100%"},
 		{[]string{"compare", "--gate", "p99,thruput"}, `did you mean "throughput"`},
 		{[]string{"compare", "one.json"}, "two recorded files"},

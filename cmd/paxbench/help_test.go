@@ -78,6 +78,9 @@ func TestHelpIsTrue(t *testing.T) {
 		"run.json", "before.json", "after.json", "fault.json", "w8-1.json", "w8-*.json", "run.history",
 		"results/base/1.json", "results/head/1.json",
 	} {
+		if strings.Contains(file, "head") { // compare refuses copies
+			record = bytes.Replace(record, []byte(`"seed": 2`), []byte(`"seed": 1`), 1)
+		}
 		file = filepath.Join(dir, file)
 		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 			t.Fatal(err)

@@ -112,7 +112,8 @@ func TestOutputFails(t *testing.T) {
 		}
 	}
 	record := recordFile(t, filepath.Join(t.TempDir(), "run.json"), true)
-	if code, out, errs := call(nil, "compare", record, record, "-o", device); code != exitInvalid ||
+	other := recordFile(t, filepath.Join(t.TempDir(), "other.json"), false)
+	if code, out, errs := call(nil, "compare", record, other, "-o", device); code != exitInvalid ||
 		!strings.Contains(out, "INCONCLUSIVE") || !strings.Contains(errs, device) {
 		t.Errorf("compare: exit %d, %s\n%s", code, errs, out)
 	}

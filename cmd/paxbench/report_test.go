@@ -234,7 +234,8 @@ func TestBracketsInDirectoryName(t *testing.T) {
 	root := t.TempDir()
 	dir := filepath.Join(root, "r[1]")
 	recordFile(t, filepath.Join(dir, "nodes-3.json"), true)
-	if _, out, errs := call(nil, "compare", dir, dir); !strings.Contains(out, "paxbench compare") {
+	other := recordFile(t, filepath.Join(t.TempDir(), "other.json"), false)
+	if _, out, errs := call(nil, "compare", dir, other); !strings.Contains(out, "paxbench compare") {
 		t.Errorf("compare printed no report: %s", errs)
 	}
 	publishNothing(t, dir)

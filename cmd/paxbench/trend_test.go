@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -75,8 +76,18 @@ func TestExperimentsWriteHTML(t *testing.T) {
 func TestCompareFormats(t *testing.T) {
 	t.Parallel()
 	dir, record := writeHistory(t), filepath.Join(t.TempDir(), "compare.json")
+	if code, _, errs := call(nil, "compare", dir, dir); code != exitUsage || !strings.Contains(errs, "the same runs") {
+		t.Errorf("a directory against itself: exit %d, %s", code, errs)
+	}
+	other := t.TempDir()
+	for i := 89; i <= 99; i += 2 {
+		name := fmt.Sprint(i, ".json")
+		if err := os.Rename(filepath.Join(dir, name), filepath.Join(other, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
 	for format, want := range map[string]string{"html": "B against A", "junit": `name="verdict"`} {
-		code, out, errs := call(nil, "compare", dir, dir, "--slo", "p50<1ns", "--format", format, "-o", record)
+		code, out, errs := call(nil, "compare", dir, other, "--slo", "p50<1ns", "--format", format, "-o", record)
 		if code != exitSLO || !strings.Contains(out, want) {
 			t.Errorf("%s: exit %d, no %q in\n%s%s", format, code, want, out, errs)
 		}

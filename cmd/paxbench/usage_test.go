@@ -485,44 +485,45 @@ func TestIgnoredFlags(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	other := filepath.Join(filepath.Dir(record), "closed.json")
 	t.Chdir(t.TempDir())
 	const sides = "compare --a=--nodes=1 --b= "
 	for line, want := range map[string]string{
-		"run --arrival poisson":                         "--arrival is ignored",
-		"run --arrival poisson --rate 10":               "",
-		"run --system etcd --fsync never":               "use --system-option",
-		"run --system etcd --rate 10":                   "",
-		"run --ssh ssh":                                 "--ssh is ignored",
-		"sweep --vary system=paxbench,nats --window 4":  "--window is ignored",
-		"compare --a=--fsync=never --b=--system=etcd":   "",
-		"compare --fsync=never --a= --b=--system=etcd":  "--fsync is ignored",
-		"load --system etcd --targets 127.0.0.1:1":      "",
-		"groups --system etcd":                          "--system etcd cannot be used",
-		"run --sm null --keys 5":                        "--keys is ignored",
-		"run --slo recovered<1s":                        "this run has none",
-		"run --slo p99.9<1s --slo unavailable<1s":       "",
-		"search --slo p95<1s --arrival poisson":         "",
-		"sweep --vary rate=0,10 --arrival poisson":      "",
-		"sweep --vary read-mode=log,stale":              "--read-mode is ignored",
-		"sweep --vary nodes=1,3 --nodes 5":              "--nodes is ignored",
-		"scenario duel --slo p99<1s":                    "--slo cannot be used",
-		"scenario duel --backoff none":                  "--backoff is ignored",
-		sides + "--duration 9s --warmup 2s":             "",
-		sides + "--duration 9s --slices 3":              "--duration is ignored",
-		sides + "--slo p99<1s --slices 3":               "--slices is ignored",
-		sides + "--rounds 9 --detect 5%":                "--detect is ignored",
-		"compare --a=--slo=p99<1s --b=":                 "checked on side B",
-		"compare --a=--seed=4 --b=":                     "--seed is ignored",
-		"compare --duration 9s RECORD RECORD":           "--duration is ignored",
-		"compare --slo p99<1s --name-a x RECORD RECORD": "",
-		"report --series lag RECORD":                    "--series is ignored",
-		"replay --print-command -o x RECORD":            "--output is ignored",
-		"cert --node 2 --nodes 5":                       "--nodes is ignored",
-		"sim --explore list --seeds 5":                  "--seeds is ignored",
+		"run --arrival poisson":                                "--arrival is ignored",
+		"run --arrival poisson --rate 10":                      "",
+		"run --system etcd --fsync never":                      "use --system-option",
+		"run --system etcd --rate 10":                          "",
+		"run --ssh ssh":                                        "--ssh is ignored",
+		"sweep --vary system=paxbench,nats --window 4":         "--window is ignored",
+		"compare --a=--fsync=never --b=--system=etcd":          "",
+		"compare --fsync=never --a= --b=--system=etcd":         "--fsync is ignored",
+		"load --system etcd --targets 127.0.0.1:1":             "",
+		"groups --system etcd":                                 "--system etcd cannot be used",
+		"run --sm null --keys 5":                               "--keys is ignored",
+		"run --slo recovered<1s":                               "this run has none",
+		"run --slo p99.9<1s --slo unavailable<1s":              "",
+		"search --slo p95<1s --arrival poisson":                "",
+		"sweep --vary rate=0,10 --arrival poisson":             "",
+		"sweep --vary read-mode=log,stale":                     "--read-mode is ignored",
+		"sweep --vary nodes=1,3 --nodes 5":                     "--nodes is ignored",
+		"scenario duel --slo p99<1s":                           "--slo cannot be used",
+		"scenario duel --backoff none":                         "--backoff is ignored",
+		sides + "--duration 9s --warmup 2s":                    "",
+		sides + "--duration 9s --slices 3":                     "--duration is ignored",
+		sides + "--slo p99<1s --slices 3":                      "--slices is ignored",
+		sides + "--rounds 9 --detect 5%":                       "--detect is ignored",
+		"compare --a=--slo=p99<1s --b=":                        "checked on side B",
+		"compare --a=--seed=4 --b=":                            "--seed is ignored",
+		"compare --duration 9s RECORD OTHER":                   "--duration is ignored",
+		"compare --slo p99<1s --name-a x --force RECORD OTHER": "",
+		"report --series lag RECORD":                           "--series is ignored",
+		"replay --print-command -o x RECORD":                   "--output is ignored",
+		"cert --node 2 --nodes 5":                              "--nodes is ignored",
+		"sim --explore list --seeds 5":                         "--seeds is ignored",
 	} {
 		args := strings.Fields(line)
 		for i := range args {
-			args[i] = strings.Replace(args[i], "RECORD", record, 1)
+			args[i] = strings.NewReplacer("RECORD", record, "OTHER", other).Replace(args[i])
 		}
 		if _, got := rehearse(args...); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", line, got, want)

@@ -38,13 +38,14 @@ jobs:
       - name: compare the head with the base
         working-directory: ${{ runner.temp }}
         run: |
-          code=0
-          ./paxbench compare --a '--node-binary ./base' --b '--node-binary ./head' --threshold 5% \
-            --format markdown -o compare.json >> "$GITHUB_STEP_SUMMARY" || code=$?
-          jq -r '.undecided[]? | "::warning::undecided: " + .' compare.json || true
-          # 6 means inconclusive. That passes only if the machine was the cause.
-          if [ "$code" = 6 ] && [ "$(jq -r .cause compare.json)" = machine ]; then
-            echo "::warning::the comparison is inconclusive: the machine was too noisy to decide"
+          # 6 means inconclusive. Such a comparison is repeated once, and then fails the job.
+          for attempt in 1 2; do
             code=0
-          fi
+            ./paxbench compare --a '--node-binary ./base' --b '--node-binary ./head' --threshold 5% \
+              --format markdown -o compare.json > compare.md || code=$?
+            [ "$code" = 6 ] || break
+            echo "::warning::comparison $attempt of 2 is inconclusive: $(jq -r '.reasons[0]' compare.json)"
+          done
+          cat compare.md >> "$GITHUB_STEP_SUMMARY"
+          jq -r '.undecided[]? | "::warning::undecided: " + .' compare.json || true
           exit "$code"

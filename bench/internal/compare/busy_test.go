@@ -16,7 +16,7 @@ func makeBusy(r *result.Result) {
 }
 
 // TestRecordsOfBusyMachine checks that a busy runner hides no regression, and that a side is not blamed for a disturbance
-// that only it suffered. The cause ByMachine passes a build, so a B that measured worse must not get it.
+// that only it suffered. A B that measured worse must not get the cause ByMachine.
 func TestRecordsOfBusyMachine(t *testing.T) {
 	changes := map[string]func(*result.Result){
 		"equal":  func(*result.Result) {},
@@ -143,6 +143,35 @@ func TestBusyMachineExplainsAnOpenLoopsMedian(t *testing.T) {
 		s := Sets{A: slices.Repeat([]*result.Result{{}}, 8), B: slices.Repeat([]*result.Result{&b}, 8)}
 		if got := s.farWorse(metricNamed("p50"), []float64{1}, []float64{30}); got != want {
 			t.Errorf("at the rate %v, B is far worse: %v", rate, got)
+		}
+	}
+}
+
+// TestDoubledLatency checks that a busy runner does not save a build whose best run is barely worse than A's worst.
+func TestDoubledLatency(t *testing.T) {
+	runs := func(p50s ...float64) (all []*result.Result) {
+		for _, ms := range p50s {
+			r := &result.Result{Config: result.Config{Rate: 600}}
+			r.Latency.Response = result.Latency{P50: int64(ms * 1e6), P99: 1e8, Count: 2000}
+			makeBusy(r)
+			all = append(all, r)
+		}
+		return all
+	}
+	a := runs(16.3, 11.3, 19.7, 12.9, 5.7, 9.2)
+	for _, c := range []struct {
+		s    Sets
+		want string
+	}{
+		{Sets{A: a, B: runs(23.5, 28.2, 25.1, 35.3, 28, 20)}, Regression},
+		{Sets{A: a, B: runs(23.5, 28.2, 20, 35.3, 28, 25.1), Paired: true}, Regression},
+		{Sets{A: a, B: runs(33, 28, 40, 30, 12, 19), Paired: true}, Regression},
+		{Sets{A: a, B: runs(33, 28, 40, 30, 5, 9), Paired: true}, Inconclusive},
+	} {
+		r := Evaluate(c.s, DefaultOptions())
+		r.weighDisturbance(c.s, 0.07)
+		if r.Verdict != c.want {
+			t.Errorf("paired %v: %s, want %s: %q", c.s.Paired, r.Verdict, c.want, r.Reasons)
 		}
 	}
 }

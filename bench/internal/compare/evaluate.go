@@ -223,6 +223,10 @@ func (s *Sets) timed(t result.Metric, va, vb []float64, level, threshold float64
 	m.Lo, m.Hi, m.Confidence = number(math.Exp(e.Lo)), number(math.Exp(e.Hi)), e.Confidence
 	up, down := math.Log1p(threshold), math.Log1p(-min(threshold, 1))
 	m.Verdict = verdictOf(e.Lo > up, e.Hi < down, e.Lo >= down && e.Hi <= up, t.Higher)
+	farBeyond := e.Center > up+math.Log(farFactor) || e.Center < down-math.Log(farFactor)
+	if farWorse && farBeyond { // one close pair of runs must not save B
+		m.Verdict = Worse
+	}
 	worseByNoise := m.Verdict == Worse && s.moreDisturbed(1, t) && !farWorse
 	betterByNoise := m.Verdict == Better && s.moreDisturbed(0, t)
 	if worseByNoise || betterByNoise {

@@ -28,18 +28,11 @@ type attempts [2][]*result.Result
 // A tally counts the runs of one side in which something went wrong.
 type tally struct {
 	runs, bad int
-	certain   int    // bad runs that neither a busy machine nor an injected fault can explain
+	certain   int    // bad runs that a disturbed machine cannot explain
 	why       string // describes the last bad run
 }
 
-// worse reports whether B goes wrong more often than A. If A never does, that needs no statistics: it is enough that
-// B certainly does twice, or in every run. Slices always need statistics, because one pause of the machine can fail
-// several of them.
-func worse(a, b tally, sliced bool) bool {
-	obvious := a.runs > 0 && a.bad == 0 && b.certain > 0 && (b.certain >= 2 || b.certain == b.runs)
-	return obvious && !sliced || significant(a, b)
-}
-
+// significant reports whether B goes wrong more often than A, beyond what chance explains.
 func significant(a, b tally) bool {
 	return stats.MoreOften(a.bad, a.runs, b.bad, b.runs) <= significance
 }
@@ -69,7 +62,7 @@ func (all attempts) failedLoad(paired bool) (t [2]tally) {
 }
 
 // failedOps describes how B has more failed or unknown operations than A. It returns "" if it does not.
-func (all attempts) failedOps(threshold float64, sliced bool) string {
+func (all attempts) failedOps(threshold float64) string {
 	var t [2]tally
 	var shares [2][]float64
 	var bad, total [2]uint64
@@ -81,15 +74,12 @@ func (all attempts) failedOps(threshold float64, sliced bool) string {
 			t[side].runs++
 			if n > 0 {
 				t[side].bad++
-				if !r.Judge().Busy && !r.Injected() {
-					t[side].certain++
-				}
 			}
 		}
 	}
 	share := func(side int) float64 { return float64(bad[side]) / float64(max(total[side], 1)) }
 	more := stats.Unpaired(shares[0], shares[1], confidence).Lo > threshold*share(0)
-	if share(1) <= share(0) || !more && !worse(t[0], t[1], sliced) {
+	if share(1) <= share(0) || !more && !significant(t[0], t[1]) {
 		return ""
 	}
 	return fmt.Sprintf("operations that failed, have an unknown outcome or were not sent: %.3g%% of B's, in %d of %d runs; "+
@@ -97,7 +87,7 @@ func (all attempts) failedOps(threshold float64, sliced bool) string {
 }
 
 // conclude completes the verdict that Evaluate reached from the usable runs in s.
-func (r *Report) conclude(s Sets, all attempts, o Options, sliced bool) {
+func (r *Report) conclude(s Sets, all attempts, o Options) {
 	if r.Verdict == Violated {
 		return
 	}
@@ -110,10 +100,10 @@ func (r *Report) conclude(s Sets, all attempts, o Options, sliced bool) {
 	t := all.failedLoad(s.Paired)
 	counts := fmt.Sprintf("B failed the load in %d of %d runs, and A in %d of %d", t[1].bad, t[1].runs, t[0].bad,
 		t[0].runs)
-	if worse(t[0], t[1], sliced) {
+	if significant(t[0], t[1]) {
 		r.fail(Regression, counts+": "+t[1].why)
 	}
-	if why := all.failedOps(o.Threshold, sliced); why != "" {
+	if why := all.failedOps(o.Threshold); why != "" {
 		r.fail(Regression, why)
 	}
 	r.checkObjectives(s, o.SLOs)

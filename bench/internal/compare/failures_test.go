@@ -35,6 +35,11 @@ func TestFailures(t *testing.T) {
 			r.Throughput.Unknown = uint64(share * float64(r.Throughput.Ops))
 		}
 	}
+	rarely := func(run int, r *result.Result) {
+		if run < 2 {
+			r.Throughput.Unknown = 1
+		}
+	}
 	fine := func(int, *result.Result) {}
 	busy := func(_ int, r *result.Result) {
 		r.Validity.Busy = true
@@ -57,7 +62,8 @@ func TestFailures(t *testing.T) {
 		says    string
 	}{
 		"B cannot keep up":        {fine, every(1, behind), "", Regression, "", "B failed the load"},
-		"B sometimes cannot":      {fine, every(3, behind), "", Regression, "", behind},
+		"B sometimes cannot":      {fine, every(4, behind), "", OK, "", "in 2 of 8 runs"},
+		"two timeouts are chance": {fine, rarely, "", OK, "", ""},
 		"B crawls":                {fine, crawls, "", Regression, "", "throughput"},
 		"A cannot keep up":        {every(1, behind), fine, "", Inconclusive, result.BySystem, behind},
 		"neither keeps up":        {every(1, behind), every(1, behind), "", Inconclusive, result.BySystem, behind},
@@ -104,7 +110,7 @@ func TestFailures(t *testing.T) {
 				c.cause = ""
 				c.says = ""
 			}
-			if r.Verdict != c.verdict || r.Cause != c.cause || !strings.Contains(strings.Join(r.Reasons, "\n"), c.says) {
+			if r.Verdict != c.verdict || r.Cause != c.cause || !strings.Contains(fmt.Sprint(r.Reasons, r.Undecided), c.says) {
 				t.Errorf("%s, paired %t: %s, cause %q: %q", name, r.Paired, r.Verdict, r.Cause, r.Reasons)
 			}
 		}

@@ -101,7 +101,7 @@ func Recorded(a, b []*result.Result, force bool, o Options) (*Report, error) {
 	complete := func(runs []*result.Result) []*result.Result {
 		return slices.DeleteFunc(slices.Clone(runs), func(r *result.Result) bool { return r.Partial })
 	}
-	r.conclude(s, attempts{complete(a), complete(b)}, o, false)
+	r.conclude(s, attempts{complete(a), complete(b)}, o)
 	r.weighDisturbance(s, 0)
 	return r, nil
 }

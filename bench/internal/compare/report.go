@@ -314,6 +314,10 @@ func (m *Metric) sentence(threshold float64) string {
 		return fmt.Sprintf("%s per command %s: %s became %s, beyond the tolerance of %s",
 			m.Name, m.where(), m.A.spread(), m.B.spread(), percent(limit))
 	}
-	return fmt.Sprintf("%s: B/A is %.3f, with %.1f%% confidence between %.3f and %.3f: entirely beyond %s",
-		m.Name, *m.Ratio, 100*m.Confidence, *m.Lo, *m.Hi, percent(limit))
+	why := "entirely beyond "
+	if m.Verdict == Worse && m.bestCase() <= limit {
+		why = "worse in every run, and typically far beyond "
+	}
+	return fmt.Sprintf("%s: B/A is %.3f, with %.1f%% confidence between %.3f and %.3f: %s",
+		m.Name, *m.Ratio, 100*m.Confidence, *m.Lo, *m.Hi, why+percent(limit))
 }

@@ -77,7 +77,7 @@ func Run(ctx context.Context, c Config) (*Report, error) {
 	}
 	r := Evaluate(d.sets, c.Options)
 	r.Paired, r.LabelA, r.LabelB, r.Seed, r.Notes = true, c.Labels[0], c.Labels[1], c.Seed, append(d.notes, r.Notes...)
-	r.conclude(d.sets, d.attempts, c.Options, c.Live != nil)
+	r.conclude(d.sets, d.attempts, c.Options)
 	r.weighDisturbance(d.sets, c.Detect)
 	if d.crash != nil && r.Verdict != Violated {
 		r.Cause = ""

@@ -139,12 +139,12 @@ func (r *Report) weighDisturbance(s Sets, detect float64) {
 		mayHide := s.moreDisturbed(0, of)
 		mayCause := s.moreDisturbed(1, of) && m.Verdict == Unclear
 		unproved := mayHide || mayCause
-		buildWouldPass := r.Verdict == OK || r.Cause == result.ByMachine
+		blameless := r.Verdict == OK || r.Cause == result.ByMachine
 		switch {
 		case !m.isTimedGate() || !unproved:
-		case buildWouldPass && m.bestCase() > m.limit(r.Threshold):
+		case blameless && m.bestCase() > m.limit(r.Threshold):
 			r.Verdict = Inconclusive
-			r.Cause = result.BySetup // ByMachine would let a regression of any size pass a build
+			r.Cause = result.BySetup // the records are at fault, and repeating the comparison cannot help
 			r.reason("%s is worse, but the machine disturbed B far more often than A; %s", m.Name, recordAgain)
 		case r.Verdict == OK:
 			r.Verdict = Inconclusive

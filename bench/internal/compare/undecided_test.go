@@ -108,7 +108,7 @@ func TestMixedPrograms(t *testing.T) {
 				Safety: result.Safety{CommandsFrom: "client", NotChecked: []string{"results"}}})
 		}
 		r := Evaluate(s, DefaultOptions())
-		r.conclude(s, attempts{s.A, s.B}, DefaultOptions(), false)
+		r.conclude(s, attempts{s.A, s.B}, DefaultOptions())
 		if r.Verdict != want || len(r.Notes) != 1 || r.Notes[0] != "not checked for B: results" {
 			t.Errorf("%s: %s, %q, %q", from, r.Verdict, r.Reasons, r.Notes)
 		}
