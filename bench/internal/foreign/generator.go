@@ -98,23 +98,38 @@ func (g *generator) Run(ctx context.Context, l load.Config) (*load.Result, error
 	return loaded, err
 }
 
-// A generator makes at most every witnessEvery-th write a witness, and spreads at most witnessesMax over a load.
+// A generator makes at most every witnessEvery-th write a witness, and spreads up to witnessLimit of them over a load.
 const (
 	witnessEvery = 8
+	witnessesMin = 32
 	witnessesMax = 5000
 )
 
-// witness returns the key for the load's next write. That is usually the given key. But after a power loss, the load
-// soon overwrites its keys, and with them the evidence of lost writes. In such a run, some writes therefore go to new
-// keys, which are never written again.
+// witnessLimit returns how many witnesses a generator may write. In a running cluster they take its users' space, so
+// they stay in proportion to the load's keys.
+func witnessLimit(keys int, running bool) int {
+	if running {
+		return min(max(keys/witnessEvery, witnessesMin), witnessesMax)
+	}
+	return witnessesMax
+}
+
+// witness returns the key for the load's next write. That is usually the given key. But after a fault, the load soon
+// overwrites its keys, and with them the evidence of lost writes. If a fault is planned, or the user may cause one, some
+// writes therefore go to new keys, which are never written again. The first write does, so that no fault comes too early.
 func (g *generator) witness(key uint32) uint32 {
-	if !g.spec.Witnesses || g.writes.Add(1)%witnessEvery != 0 {
+	if !g.spec.Witnesses || g.writes.Add(1)%witnessEvery != 1 {
 		return key
 	}
 	l := &g.first
-	gap := max((l.Warmup+l.Duration)/witnessesMax, time.Millisecond)
 	last, now := g.witnessed.Load(), g.history.now()
-	if now-last < int64(gap) || !g.witnessed.CompareAndSwap(last, now) {
+	limit, written := witnessLimit(l.Keys, g.spec.Cluster.Running), int(g.witnesses.Load())
+	gap := max((l.Warmup+l.Settle+l.Duration)/time.Duration(limit), time.Millisecond)
+	if l.Duration == 0 { // the length is unknown, so the gaps grow with the time
+		gap = max(gap, 10*time.Duration(now)/time.Duration(limit))
+	}
+	early := written > 0 && now-last < int64(gap)
+	if early || written >= limit || !g.witnessed.CompareAndSwap(last, now) {
 		return key
 	}
 	return load.KeysMax + g.witnesses.Add(1)*uint32(max(l.Part.KeyShares, 1)) + uint32(l.Part.KeyShare)

@@ -41,7 +41,7 @@ func (s *subject) Report(out *result.Result) {
 		runner.Note(out, "a call that fails is not repeated, whereas paxbench's own client resends until the timeout, so "+
 			"it can leave fewer operations unanswered in an equally long outage")
 	}
-	if s.spec.Witnesses {
+	if s.spec.Witnesses && len(out.Faults) > 0 {
 		runner.Note(out, "up to one write in %d went to a new key, so that later writes could not hide its loss",
 			witnessEvery)
 	}

@@ -13,7 +13,6 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
-	"slices"
 	"strings"
 	"time"
 
@@ -97,11 +96,16 @@ func (s *subject) Check(ctx context.Context, site *host.Site) (err error) {
 	if c.local, err = startController(ctx, host.NewLocal(s.run.Dir), s.adapter); err != nil {
 		return err
 	}
+	generators := max(s.run.Generators, len(site.Load))
+	keys := s.run.Load.Keys
+	if s.run.Running {
+		keys += generators * witnessLimit(s.run.Load.Keys, true)
+	}
 	q.Cluster = system.Cluster{
 		Running: s.run.Running, Namespace: "paxbench-" + strings.ToLower(rand.Text()[:12]), Options: s.config.Options,
 		StaleReads: s.run.Load.Reads > 0 && s.run.Load.ReadMode == load.ReadStale,
-		Bytes:      int64(s.run.Load.Keys) * int64(load.KeySize+s.run.Load.Values.Sizes.Max()),
-		Keys:       s.run.Load.Keys, Generators: max(s.run.Generators, len(site.Load)),
+		Bytes:      int64(keys) * int64(load.KeySize+s.run.Load.Values.Sizes.Max()),
+		Keys:       keys, Generators: generators,
 	}
 	if s.setup, err = ask[Setup](ctx, c.local, "Setup", *q, reachLimit); err != nil {
 		return err
@@ -221,7 +225,7 @@ func (s *subject) Connect(ctx context.Context) (_ runner.Clients, err error) {
 	q := &s.cluster.question
 	s.spec = generatorSpec{System: q.System, Cluster: q.Cluster, Timeout: s.run.Timeout,
 		Faults: len(s.run.Faults) > 0, GiveUp: giveUpLimit, Linearizable: s.description.Linearizable,
-		Witnesses: slices.ContainsFunc(s.run.Faults, func(f fault.Fault) bool { return f.Kind == fault.PowerLoss })}
+		Witnesses: len(s.run.Faults) > 0 || s.run.Running}
 	if mesh := s.cluster.mesh; mesh != nil && fault.NeedNetwork(s.run.Faults) { // so that faults can cut the clients off
 		s.spec.Cluster.Nodes = nil
 		for i, addrs := range q.Cluster.Nodes {
