@@ -168,7 +168,8 @@ func (d *driver) drop(until int64) (measured uint64) {
 	r := d.worker.run
 	for d.due.at < until {
 		due := d.due.at
-		_, n := d.due.skip(min(due+int64(time.Millisecond), until), r.measure.Load())
+		all, n := d.due.skip(min(due+int64(time.Millisecond), until), r.measure.Load())
+		d.worker.rec.warmupUnanswered += all - n
 		r.recordUnsent(due, n)
 		measured += n
 	}

@@ -6,8 +6,9 @@ import (
 	"github.com/paxbench/paxbench/bench/reason"
 )
 
-// Overload returns a reason if an open loop's backlog kept growing. It excuses what the backlog gained during the given
-// faults and its bursts, but no more, so that they cannot hide a rate that the cluster does not sustain anyway.
+// Overload returns a reason if an open loop's backlog kept growing, or its operations went unanswered. It excuses what
+// happened during the given faults and its bursts, but no more,
+// so that they cannot hide a rate that the cluster does not sustain anyway.
 func (r *Result) Overload(faults []Stall) []reason.Reason {
 	c := &r.Config
 	if c.Rate == 0 || r.Partial {
@@ -21,9 +22,9 @@ func (r *Result) Overload(faults []Stall) []reason.Reason {
 	}
 	growth, share := r.backlogGrowth(faults)
 	tolerated := max(0.1*c.Rate, 0.05*share*float64(r.Response.TotalCount()))
-	if dropped := r.expiredOutside(faults); float64(dropped) > tolerated { // dropping keeps the backlog from growing
-		return []reason.Reason{reason.RateNotSustained.New("the rate was not sustained: %d operations could not be sent "+
-			"within the timeout, and no fault explains that; lower --rate or raise --inflight", dropped)}
+	if n := r.unansweredOutside(faults); float64(n) > tolerated { // giving up keeps the backlog from growing
+		return []reason.Reason{reason.RateNotSustained.New("the rate was not sustained: %d operations failed, timed out "+
+			"or could not be sent in time, and no fault explains that; lower --rate", n)}
 	}
 	if growth <= tolerated {
 		return nil
@@ -33,20 +34,22 @@ func (r *Result) Overload(faults []Stall) []reason.Reason {
 		r.BacklogEnd, float64(r.BacklogEnd)/c.Rate)}
 }
 
-// expiredOutside returns the number of expired operations that are known not to have waited for a fault, or behind the
-// operations that it left in flight.
-func (r *Result) expiredOutside(faults []Stall) uint64 {
-	if len(faults) == 0 || r.Expired == 0 {
-		return r.Expired
+// unansweredOutside returns the number of unanswered operations that are known not to have waited for a fault, or behind
+// the operations that it left in flight.
+func (r *Result) unansweredOutside(faults []Stall) uint64 {
+	all := r.Failed + r.Unknown + r.Expired
+	if len(faults) == 0 || all == 0 {
+		return all
 	}
 	if r.Heatmap == nil {
 		return 0
 	}
 	wait := int64(r.Config.Patience)
-	outside, _ := r.Heatmap.Phase(0, 0, func(due, _ int64) bool {
-		return !slices.ContainsFunc(faults, func(f Stall) bool { return due+wait >= f.Begin && due-wait < f.End })
+	writes, reads := r.Heatmap.Phase(0, 0, func(due, done int64) bool {
+		met := func(f Stall) bool { return max(done, due+wait) >= f.Begin && due-wait < f.End }
+		return due >= 0 && !slices.ContainsFunc(faults, met)
 	})
-	return outside.Unsent
+	return writes.Failed + reads.Failed + writes.Unsent
 }
 
 // backlogGrowth returns the final backlog, less its gain during the faults and the operations that were in flight after a

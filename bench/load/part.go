@@ -114,6 +114,8 @@ type Share struct {
 	Refused  uint64
 	Lookups  Lookups
 
+	WarmupUnanswered uint64
+
 	Response, Service, Lag, Reads, Writes, OwnLag Packed
 
 	Timeline    Timeline
@@ -140,7 +142,7 @@ func (r *Result) Share(cpu time.Duration, cores int) (*Share, error) {
 	}
 	return &Share{
 		Partial: r.Partial, Window: r.Window, Ops: r.Ops, Failed: r.Failed, Unknown: r.Unknown, Unsent: r.Unsent,
-		Expired: r.Expired, Drained: r.Drained,
+		Expired: r.Expired, Drained: r.Drained, WarmupUnanswered: r.WarmupUnanswered,
 		OutRange: r.OutOfRange, Refused: r.Refused,
 		Response: Pack(r.Response), Service: Pack(r.Service), Lag: Pack(r.Lag), Reads: Pack(r.Reads),
 		Writes: Pack(r.Writes), OwnLag: Pack(r.OwnLag), Lookups: r.Lookups,
@@ -276,6 +278,7 @@ func (g *Gather) add(i int, s *Share) error {
 		out.Unknown+s.Unknown, out.Unsent+s.Unsent, out.Expired+s.Expired
 	out.OutOfRange, out.Refused = out.OutOfRange+s.OutRange, out.Refused+s.Refused
 	out.Drained += s.Drained
+	out.WarmupUnanswered += s.WarmupUnanswered
 	out.Lookups.add(s.Lookups)
 	out.Reached.advance(s.Reached)
 	out.Streams = mergeStreams(out.Streams, s.Streams, 0)

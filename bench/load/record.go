@@ -50,6 +50,8 @@ type recorder struct {
 	lookups  Lookups
 	errors   map[string]uint64 // number of failed and unknown operations, by error message
 
+	warmupUnanswered uint64 // operations that were due in the warm-up, and were never acknowledged
+
 	// live holds the statistics for the current interval. Two goroutines share it without a lock, and each takes
 	// ownership by swapping the pointer. The worker leaves nil here while it records completions, and then puts the
 	// statistics back. At the end of an interval, run.interval exchanges them for empty ones, retrying while it finds
@@ -143,6 +145,7 @@ func (r *recorder) record(f *submission) {
 		interval.unknown += uint64(f.count)
 		r.unknown += r.measured(f)
 	}
+	r.warmupUnanswered += uint64(r.firstMeasured(f))
 	if n := r.measured(f); f.err != nil && n > 0 {
 		text := f.err.Error()
 		if _, known := r.errors[text]; known || len(r.errors) < errorsMax {
@@ -156,6 +159,7 @@ func (r *recorder) abandoned(f *submission) {
 	r.begin()
 	r.held.of(r.run, r.run.now()).unknown += uint64(f.count)
 	r.unknown += r.measured(f)
+	r.warmupUnanswered += uint64(r.firstMeasured(f))
 	r.end()
 }
 

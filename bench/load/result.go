@@ -38,6 +38,8 @@ type Result struct {
 	Unsent  uint64
 	Expired uint64 // dropped unsent after waiting for Config.Patience
 
+	WarmupUnanswered uint64 // operations that were due in the warm-up, and were never acknowledged
+
 	// These histograms cover the acknowledged operations that were due within the window, even if the acknowledgement
 	// came later. Response is the time from due to acknowledged, Service from sent to acknowledged, and Lag from due to
 	// sent. In a closed loop an operation is due when it is sent, so Response equals Service and Lag is empty.
@@ -116,6 +118,7 @@ func (r *run) result() *Result {
 		out.Drained += rec.drained
 		out.Failed += rec.failed
 		out.Unknown += rec.unknown
+		out.WarmupUnanswered += rec.warmupUnanswered
 		out.OutOfRange += rec.outRange
 		out.Refused += rec.refused
 		last = max(last, rec.last)

@@ -2,6 +2,7 @@ package load_test
 
 import (
 	"math"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -139,5 +140,32 @@ func TestDroppingHidesNoOverload(t *testing.T) {
 	}
 	if why := r.Overload([]load.Stall{{Begin: 7e9, End: 9e9}}); why != nil {
 		t.Errorf("the fault explains the drops: %v", why)
+	}
+}
+
+// TestTimeoutsHideNoOverload is the same for operations that were sent, and then timed out.
+func TestTimeoutsHideNoOverload(t *testing.T) {
+	const failed = 2 // the flag of a heatmap's cell
+	r := &load.Result{Config: load.Config{Rate: 1000}, Response: load.NewHistogram(), Unknown: 500,
+		Heatmap: &load.Heatmap{Width: 1e9, Cells: map[uint64]uint32{8<<32 | failed: 500}}}
+	if r.Overload(nil) == nil || r.Overload([]load.Stall{{Begin: 1e9, End: 3e9}}) == nil {
+		t.Error("operations timed out without a fault, but the rate counts as sustained")
+	}
+	if why := r.Overload([]load.Stall{{Begin: 7e9, End: 9e9}}); why != nil {
+		t.Errorf("the fault explains the timeouts: %v", why)
+	}
+}
+
+// TestWarmupFailuresAreReported checks that the report mentions a hang that the figures leave out.
+func TestWarmupFailuresAreReported(t *testing.T) {
+	c := load.Config{Groups: 1, Rate: 1000, Inflight: 10, Patience: 100 * time.Millisecond, Warmup: 3 * time.Second}
+	r := stalled(t, c, time.Second, 2*time.Second)
+	var text strings.Builder
+	if err := r.Page().Text(&text, false); err != nil {
+		t.Fatal(err)
+	}
+	if n := r.Throughput.WarmupUnanswered; n < 850 || n > 1000 || r.Unanswered("response") != 0 ||
+		!strings.Contains(text.String(), "got no answer in the warm-up") {
+		t.Errorf("%+v\n%s", r.Throughput, &text)
 	}
 }

@@ -46,7 +46,7 @@ func New(l *load.Result, limits load.Limits) *Result {
 		Safety:   Safety{Verdict: Unchecked, Linearizable: Unchecked},
 		Throughput: Throughput{
 			Ops: l.Ops, OpsPerSec: l.OpsPerSecond, Failed: l.Failed, Unknown: l.Unknown, Unsent: l.Unsent,
-			Expired: l.Expired, Window: int64(l.Window), Drained: l.Drained,
+			Expired: l.Expired, Window: int64(l.Window), Drained: l.Drained, WarmupUnanswered: l.WarmupUnanswered,
 		},
 		Latency: Latencies{Response: FromHistogram(l.Response), Service: FromHistogram(l.Service),
 			Lag: FromHistogram(l.Lag)},

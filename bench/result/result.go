@@ -242,6 +242,9 @@ type Throughput struct {
 	Window    int64   `json:"window_ns"`
 	Drained   uint64  `json:"drained,omitempty"` // operations acknowledged after the window
 
+	// WarmupUnanswered counts the operations that were due in the warm-up and never acknowledged. No other figure does.
+	WarmupUnanswered uint64 `json:"warmup_unanswered,omitempty"`
+
 	// FailedReads and FailedWrites divide Failed + Unknown by kind. Both are 0 without Result.Streams, and in old records.
 	FailedReads  uint64 `json:"failed_reads,omitempty"`
 	FailedWrites uint64 `json:"failed_writes,omitempty"`

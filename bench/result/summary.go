@@ -25,6 +25,9 @@ func (r *Result) headline(p *render.Page) {
 		outcomes += "; " + percent(float64(n)/float64(due(r))) + " unanswered"
 	}
 	p.Say("RATE", "%s operations/s; %s", Count(t.OpsPerSec), outcomes)
+	if n := t.WarmupUnanswered; n > 0 {
+		p.Say("WARM-UP", "%s operations got no answer in the warm-up, which the figures leave out", Count(float64(n)))
+	}
 	if l.Count > 0 {
 		p.Say("LATENCY", "p50 %s, p99 %s, max %s", Duration(l.P50), Duration(l.P99), Duration(l.Max))
 	}
