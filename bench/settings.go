@@ -218,7 +218,7 @@ func (c *Config) Settings() setting.Table {
 		{Name: "slo", Value: setting.Repeated(&c.SLOs, result.ParseSLO, nil), Kind: "slo", Record: "slos",
 			NoLockstep: true, NoSlices: true,
 			Usage: "objective to check, as in 'p99<5ms' or 'unanswered<1%' (repeatable); the metric is any percentile " +
-				"(p95, writes.p99.9), max, mean, ops_per_s, unanswered, failed, unknown, unavailable, outage, recovered, " +
+				"(p95, writes.p99.9), max, mean, ops_per_s, unanswered, failed, unknown, outage, recovered, " +
 				"or a figure of the JSON record (cost_per_op.cpu_ns). A missed objective exits with code 3"},
 		{Name: "history-keys", Value: &c.Load.HistoryKeys, Record: "history_keys", Ignored: noKeys,
 			Usage: "number of keys whose operations are recorded and checked for linearizability; a value of at " +

@@ -426,7 +426,7 @@ func (c *compareConfig) side(i int) (side, error) {
 	for _, m := range c.gates.metrics() {
 		if m.NeedsFault && len(settings.Faults) == 0 {
 			return s, cli.Usagef("--gate %s: this figure describes an injected fault, and side %c has none; give "+
-				"--fault, or gate on 'unavailable' for any outage", m.Name, 'A'+i)
+				"--fault, or gate on 'outage' for any outage", m.Name, 'A'+i)
 		}
 		if !m.IsPercentile() && !slices.Contains(compare.TimeNames(), m.Name) {
 			s.fullRun = append(s.fullRun, "gate")

@@ -43,7 +43,7 @@ func TestGateFlag(t *testing.T) {
 		"cpu, p99_ns = 250%":          "false [cpu] map[p99:2.5] 12",
 		"wal_bytes=any,occupancy=10%": "true [] map[occupancy:0.1 wal_bytes:+Inf] 12",
 		"elections=0%":                "true [] map[elections:0] 0",
-		"outage=10%":                  "side A has none",
+		"recovered=10%":               "side A has none",
 		"p99=5":                       "as in p99=10% or p99=any",
 		"p99=NaN%":                    "not a threshold",
 		"p99=-1%":                     "not a threshold",

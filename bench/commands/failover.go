@@ -38,7 +38,7 @@ Other systems take longer to fail over. With --system, the defaults are --rate 2
 		Example: `  paxbench failover
   paxbench failover --nodes 5 --kills 30 --fault pause:leader --down 3s
   paxbench failover --fault partition:leader:clients=yes
-  paxbench failover --slo 'unavailable<1s' --format json -o failover.json`,
+  paxbench failover --slo 'outage<1s' --format json -o failover.json`,
 	}
 	c := newExperiment(cmd, "failover")
 	c.Load.Rate, c.Load.Warmup = failoverRate, failoverWarmup

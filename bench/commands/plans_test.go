@@ -29,8 +29,8 @@ func TestPlannedRuns(t *testing.T) {
 		show func(bench.Config) string
 		want string
 	}{
-		{"sweep --targets 127.0.0.1:1 --cluster-id 7 --vary rate=1,2 --slo outage<1s", faults, "[] 1; [] 1"},
-		{"sweep --vary fault=none,kill --slo outage<1s", faults, "[] 0; [kill:leader@5s+5s] 1"},
+		{"sweep --targets 127.0.0.1:1 --cluster-id 7 --vary rate=1,2 --slo recovered<1s", faults, "[] 1; [] 1"},
+		{"sweep --vary fault=none,kill --slo recovered<1s", faults, "[] 0; [kill:leader@5s+5s] 1"},
 		{"sweep --vary duration=3s,6s --fault power", faults, "[power@1s+1s] 0; [power@2s+2s] 0"},
 		{"run --fault power --fault power@1s+4s --fault power", faults, "[power@7s+2s power@1s+4s power@11s+2s] 0"},
 		{"compare --a= --b=--fault=none --fault power --duration 3s", faults, "[power@1s+1s] 0; [] 0"},
@@ -48,12 +48,12 @@ func TestPlannedRuns(t *testing.T) {
 	}
 	const running = "sweep --targets 127.0.0.1:1 --cluster-id 7 "
 	for line, want := range map[string]string{
-		"compare a.yaml run.json":              "two configuration files or two records",
-		"compare a.yaml missing.yaml":          "no such file",
-		"compare a.yaml b.yml --gate outage":   "side A has none",
-		"sweep --vary nodes=3 --slo outage<1s": "this run has none",
-		running + "--vary nodes=3,5":           "not a setting of a load",
-		running + "--vary rate=1 --fault kill": "leave out --targets",
+		"compare a.yaml run.json":                 "two configuration files or two records",
+		"compare a.yaml missing.yaml":             "no such file",
+		"compare a.yaml b.yml --gate recovered":   "side A has none",
+		"sweep --vary nodes=3 --slo recovered<1s": "this run has none",
+		running + "--vary nodes=3,5":              "not a setting of a load",
+		running + "--vary rate=1 --fault kill":    "leave out --targets",
 	} {
 		if work, got := intent(strings.Fields(line)...); work != "" || !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want a refusal with %q", line, got, want)

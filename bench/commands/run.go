@@ -155,7 +155,7 @@ func checkObjectives(c *bench.Config) error {
 	for _, s := range c.SLOs {
 		if s.NeedsFault() && len(c.Faults) == 0 && c.Cluster != bench.Remote {
 			return cli.Usagef("--slo %s: this figure describes an injected fault, and this run has none; "+
-				"'unavailable' limits any outage", s.Text)
+				"'outage' limits any outage", s.Text)
 		}
 	}
 	return nil

@@ -404,8 +404,8 @@ func (r *Result) faultRow(f *Fault) []string {
 	if f.Healed != Never {
 		afterRepair = Duration(f.UnavailableAfterHeal)
 	}
-	return []string{name, Duration(f.At), Duration(f.Healed), Duration(r.OutageLength(f)), Duration(f.Unavailable),
-		Duration(f.LongestGap), f.recovery(f.Recovered), afterRepair}
+	return []string{name, Duration(f.At), Duration(f.Healed), Duration(r.OutageLength(f)),
+		f.recovery(f.Recovered), afterRepair}
 }
 
 // recovery formats a recovery time. It returns "-" if there was no throughput before the fault to compare with.
@@ -416,8 +416,7 @@ func (f *Fault) recovery(nanos int64) string {
 	return Duration(nanos)
 }
 
-var faultHead = []string{"injected at", "repaired at", "outage", "unavailable", "longest gap", "95% of rate after",
-	"unavailable after repair"}
+var faultHead = []string{"injected at", "repaired at", "outage", "95% of rate after", "first answer after repair"}
 
 // faultColumns returns the head of the table of faults.
 func (r *Result) faultColumns() []string {

@@ -39,7 +39,7 @@ func (r *Result) measuresZero(path string) bool {
 
 // notFigures lists the parts of a record that an objective cannot name. A percentile under latency_ns has a name of its
 // own, which checks that there were enough operations.
-var notFigures = []string{"schema_version", "config", "seed", "timeout_ns", "latency_ns", "slos", "intervals"}
+var notFigures = []string{"schema_version", "config", "seed", "timeout_ns", "latency_ns", "slos", "intervals", "gaps"}
 
 // fromNodes matches the paths of the figures that come from the nodes' counters.
 var fromNodes = regexp.MustCompile(`^(nodes|stale|takeovers|instances|figures\.(lease|takeover|hole|ballots|auxiliary))`)

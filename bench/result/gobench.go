@@ -163,9 +163,7 @@ func (r *Result) benchValues() []benchValue {
 		f := &r.Faults[i]
 		if outage := r.OutageLength(f); outage != Never {
 			add(float64(outage), fmt.Sprintf("fault%d-outage-ns", i+1))
-		}
-		if f.Unavailable != Never {
-			add(float64(f.Unavailable), fmt.Sprintf("fault%d-unavailable-ns", i+1))
+			add(float64(outage), fmt.Sprintf("fault%d-unavailable-ns", i+1))
 		}
 	}
 	if p.LongestGap > 0 {

@@ -56,6 +56,7 @@ func New(l *load.Result, limits load.Limits) *Result {
 		r.Throughput.LongestGap, r.Throughput.GapAt = l.Timeline.LongestGap(0, int64(l.Window))
 	}
 	r.setStreams(l)
+	r.setGaps(l)
 	if reads := FromHistogram(l.Reads); reads.Count > 0 {
 		r.Latency.Reads = &reads
 	}

@@ -24,15 +24,19 @@ type Metric struct {
 	// Title is the title of its plot. A figure that has one is also compared and followed in trends by default.
 	Title string
 
-	Unit       Unit
-	Higher     bool // a higher value is better
-	NeedsFault bool // only a run with an injected or observed fault measures it
+	Unit   Unit
+	Higher bool // a higher value is better
+	// NeedsFault is true if only a run with an injected or observed fault measures the figure. Metrics also sets it for
+	// the outage, which tables show only for such runs unless it is asked for by name.
+	NeedsFault bool
 
 	value   source
 	whole   func(*Result) int64 // what a bound in percent is a share of; nil if there is no such bound
 	goUnit  string              // its unit in a Go benchmark line, unless benchValues writes a whole family of figures
 	series  string              // for a latency, its name in Series
 	samples float64             // for a percentile, the number of operations that it needs
+
+	quantile float64 // for a percentile, which one it is
 }
 
 // A source reads a figure from a record, or else says why the record has none.
@@ -82,7 +86,9 @@ func ParseMetric(name string) (Metric, error) {
 // findMetric returns nil if there is no such metric. For upper, see figure.
 func findMetric(name string, upper bool) *Metric {
 	if i := slices.IndexFunc(metrics, func(m Metric) bool { return m.Name == name || m.Key == name }); i >= 0 {
-		return &metrics[i]
+		m := metrics[i]
+		m.NeedsFault = m.NeedsFault && !m.IsOutage()
+		return &m
 	}
 	return cmp.Or(latency(name), figure(name, upper))
 }
@@ -104,6 +110,11 @@ func (m Metric) Of(r *Result) (v float64, ok bool) {
 	}
 	v, unmeasured := m.value(r)
 	return v, unmeasured == ""
+}
+
+// IsOutage reports whether the metric is the outage, under any of its names.
+func (m Metric) IsOutage() bool {
+	return slices.Contains([]string{"outage", "unavailable", "first_ack", "longest_gap"}, m.Name)
 }
 
 // IsPercentile reports whether the metric is a percentile of one of Series.
@@ -161,6 +172,7 @@ func latency(name string) *Metric {
 		m.Higher = true
 	}
 	if q < 100 {
+		m.quantile = q
 		m.samples = math.Round(100 / (100 - q))
 	}
 	m.value = func(r *Result) (float64, string) {

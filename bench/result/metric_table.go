@@ -22,8 +22,8 @@ var metrics = []Metric{
 	ofLatency(Metric{Name: "p99", Key: "p99_ns", Label: "p99", Table: mainTable, Title: "p99 response time"}),
 	ofLatency(Metric{Name: "p99.9", Key: "p999_ns", Label: "p99.9", Table: mainTable}),
 	ofLatency(Metric{Name: "max", Key: "max_ns", Label: "max"}),
-	{Name: "unavailable", Key: "longest_unavailable_ns", Label: "longest unavailable", Unit: Nanoseconds,
-		value: unavailable},
+	{Name: "unavailable", Key: "longest_unavailable_ns", Label: "outage", Unit: Nanoseconds,
+		value: outage},
 	{Name: "pipe_share", Key: "pipe_share", Label: "of the bare pipe", Unit: Share, Higher: true,
 		value: (*Result).pipeShare},
 
@@ -51,14 +51,11 @@ var metrics = []Metric{
 	ofLatency(Metric{Name: "reads.p50", Key: "read_p50_ns", Label: "read p50", Table: clusterTable}),
 
 	{Name: "outage", Key: "outage_ns", Label: "outage", Table: mainTable, Title: "Outage after a fault",
-		Unit: Nanoseconds, NeedsFault: true,
-		value: func(r *Result) (float64, string) { return worst(r, r.OutageLength), "" }},
-	{Name: "first_ack", Key: "unavailable_ns", Label: "unavailable", Table: faultTable,
-		Title: "First new write after a fault", Unit: Nanoseconds, NeedsFault: true, value: at("faults.unavailable_ns")},
+		Unit: Nanoseconds, NeedsFault: true, value: outage},
+	{Name: "first_ack", Key: "unavailable_ns", Label: "outage", Unit: Nanoseconds, NeedsFault: true, value: outage},
 	{Name: "recovered", Key: "recovered_95pct_ns", Label: "95% of rate", Table: faultTable, Unit: Nanoseconds,
 		NeedsFault: true, value: recovered},
-	{Name: "longest_gap", Key: "longest_gap_ns", Label: "longest gap", Table: faultTable, Unit: Nanoseconds,
-		NeedsFault: true, value: at("faults.longest_gap_ns")},
+	{Name: "longest_gap", Key: "longest_gap_ns", Label: "outage", Unit: Nanoseconds, NeedsFault: true, value: outage},
 	{Name: "failed_during", Key: "failed_during", Label: "failed during it", Table: faultTable, Unit: Share,
 		NeedsFault: true, value: failedDuring},
 
@@ -78,6 +75,7 @@ func ofLatency(m Metric) Metric {
 	m.value = l.value
 	m.series = l.series
 	m.samples = l.samples
+	m.quantile = l.quantile
 	return m
 }
 
@@ -143,14 +141,6 @@ func failedDuring(r *Result) (most float64, unmeasured string) {
 		most = max(most, f.FailedShare())
 	}
 	return most, ""
-}
-
-// unavailable returns the longest outage, whether or not an injected fault caused it.
-func unavailable(r *Result) (float64, string) {
-	if len(r.Faults) == 0 && r.Throughput.LongestGap == 0 {
-		return 0, "the record has no times between acknowledgements"
-	}
-	return max(float64(r.Throughput.LongestGap), worst(r, func(f *Fault) int64 { return f.Unavailable })), ""
 }
 
 func recovered(r *Result) (float64, string) {

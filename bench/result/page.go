@@ -216,7 +216,7 @@ func (r *Result) faults(p *render.Page) {
 		}
 		cost.Add(row[0], back, Count(float64(f.Failed)), Count(float64(f.Unknown)), lost, Duration(f.ExtraLatency), share)
 	}
-	p.Add("FAULTS", "unavailable: until a new acknowledgement; outage: that, or a longer gap that began during the fault", did)
+	p.Add("FAULTS", "outage: the longest wait for an acknowledgement that began during the fault", did)
 	p.Add("COST OF THE FAULTS", "operations during each fault; extra latency: their total waiting time above the usual", cost)
 	if notes := r.faultNotes(); notes != nil {
 		p.Parts[len(p.Parts)-1].Text = notes

@@ -58,6 +58,9 @@ type Result struct {
 	Errors     []Error    `json:"errors,omitempty"`
 	Intervals  []Interval `json:"intervals"`
 
+	// Gaps holds the longest times without an acknowledgement. It is nil if none lasted 100 ms, and in old records.
+	Gaps []Gap `json:"gaps,omitempty"`
+
 	Streams   []Stream  `json:"streams,omitempty"`  // nil if the load has only the writes of one group, from one place
 	Classes   []Class   `json:"classes,omitempty"`  // nil unless operations have names, or clients have places
 	Workload  *Workload `json:"workload,omitempty"` // nil unless a user's program supplied the operations
@@ -249,7 +252,8 @@ type Throughput struct {
 	FailedReads  uint64 `json:"failed_reads,omitempty"`
 	FailedWrites uint64 `json:"failed_writes,omitempty"`
 
-	// LongestGap is the longest time within the window without an acknowledgement. It is 0 if it was not recorded.
+	// LongestGap is the longest time without an acknowledgement, which may end after the window. It is 0 if it was not
+	// recorded.
 	// GapOf names the operations that waited, such as "writes of group 2". It is empty if the gap concerned all.
 	LongestGap int64  `json:"longest_gap_ns,omitempty"`
 	GapAt      int64  `json:"longest_gap_at_ns,omitempty"`
@@ -456,6 +460,7 @@ func (r *Result) Shown() *Result {
 	v.Intervals, v.SLOs, v.Nodes, v.Histograms, v.Figures = []Interval{}, nil, nil, nil, nil
 	v.Store, v.Link, v.Breakdown, v.Bottleneck = nil, nil, Breakdown{}, Bottleneck{}
 	v.Tail = Bottleneck{}
+	v.Gaps = nil
 	v.Streams = nil
 	v.Classes = nil
 	v.ReadBreakdown = Breakdown{}

@@ -314,7 +314,7 @@ func TestSLO(t *testing.T) {
 	for text, met := range map[string]bool{
 		"p50<1ms": true, "p50 <= 410µs": true, "p50<410us": false, "p99<5ms": false, "max>=741ms": true,
 		"mean<1s":        false,
-		"ops_per_s>1960": true, "failed<=3": true, "failed<3": false, "unknown<1": false, "unavailable<1h": false,
+		"ops_per_s>1960": true, "failed<=3": false, "failed<=22": true, "failed<3": false, "unknown<1": false, "unavailable<1h": false,
 		"recovered<1s": false,
 	} {
 		s, err := ParseSLO(text)

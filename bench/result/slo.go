@@ -1,6 +1,7 @@
 package result
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strconv"
@@ -18,7 +19,7 @@ type SLO struct {
 	Met   bool    `json:"met"`
 	// Unmeasured says why the run has no value for the objective, which is then not met. It is empty if there is one.
 	Unmeasured string `json:"not_measured,omitempty"`
-	// Caveat is set if a bound on the failed operations was met, but all unanswered operations would have missed it.
+	// Caveat says why the objective is missed although Value is within the bound. In old records it may be met anyway.
 	Caveat string `json:"caveat,omitempty"`
 
 	metric *Metric
@@ -93,11 +94,12 @@ func (r *Result) Check(slos []SLO) (met bool) {
 		} else if s.NeedsFault() && len(r.Faults) == 0 {
 			s.Unmeasured = "no fault was injected"
 			if r.Config.Cluster == "remote" {
-				s.Unmeasured = "no fault was observed; 'unavailable' needs none"
+				s.Unmeasured = "no fault was observed; 'outage' needs none"
 			}
 		}
 		s.Met = s.allows(s.Value) && s.Unmeasured == ""
 		s.Caveat = r.caveat(s)
+		s.Met = s.Met && s.Caveat == ""
 		met = met && s.Met
 		r.SLOs = append(r.SLOs, s)
 	}
@@ -117,11 +119,19 @@ func (s SLO) allows(v float64) bool {
 	return v >= s.bound
 }
 
-// caveat returns the value of s.Caveat. A write that times out usually has an unknown outcome, so an objective for the
-// failed operations can be met throughout an outage.
+// caveat returns the value of s.Caveat.
 func (r *Result) caveat(s SLO) string {
+	if !s.Met || s.op[0] != '<' {
+		return ""
+	}
+	return cmp.Or(r.hiddenFailures(s), r.hiddenOutage(s))
+}
+
+// hiddenFailures returns why the unanswered operations miss a bound on the failed ones, or "" if they do not. A write
+// that times out usually has an unknown outcome, so hardly any may fail throughout an outage.
+func (r *Result) hiddenFailures(s SLO) string {
 	boundsFailed := strings.TrimPrefix(s.metric.Name, "throughput.") == "failed"
-	if !s.Met || !boundsFailed || r.Unanswered("response") == int64(r.Throughput.Failed) {
+	if !boundsFailed || r.Unanswered("response") == int64(r.Throughput.Failed) {
 		return ""
 	}
 	all, _ := ParseSLO("unanswered" + s.Text[strings.Index(s.Text, s.op):]) // cannot fail: it takes the same bounds
@@ -129,8 +139,7 @@ func (r *Result) caveat(s SLO) string {
 	if all.allows(all.Value) {
 		return ""
 	}
-	return fmt.Sprintf("'%s' would be missed at %s, because it also counts unknown outcomes and unsent operations",
-		all.Text, all.Shown())
+	return "with unknown outcomes and unsent operations, it is " + all.Shown()
 }
 
 // Excuses reports whether a disturbance of the run can explain that it missed s, which Check has filled in.

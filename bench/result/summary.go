@@ -45,6 +45,20 @@ func (r *Result) headline(p *render.Page) {
 		}
 		p.Say("OUTAGE", "%s%s, after %s", length, of, r.faultRow(f)[0])
 	}
+	if g, ok := r.otherOutage(); ok && r.isNotable(g) {
+		length, of := "did not end", ""
+		if g.Length != Never {
+			length = Duration(g.Length)
+		}
+		if t.GapOf != "" && g.At == t.GapAt {
+			of = " for the " + t.GapOf
+		}
+		since := "the warm-up"
+		if g.At >= 0 {
+			since = Duration(g.At)
+		}
+		p.Say("OUTAGE", "%s%s, from %s on", length, of, since)
+	}
 }
 
 // histogram draws the response times. Its rows grow by a constant factor, so that the tail does not squeeze the rest into

@@ -91,7 +91,7 @@ func TestTimeoutsPointToTheFault(t *testing.T) {
 }
 
 // TestErrorRate checks that no kind of unanswered operation passes the error rate, and that a bound on the failed ones
-// says so when it hides the others.
+// does not hide the others.
 func TestErrorRate(t *testing.T) {
 	for _, c := range []struct {
 		outcomes    Throughput
@@ -101,8 +101,8 @@ func TestErrorRate(t *testing.T) {
 		{Throughput{Failed: 5, Unknown: 5, Unsent: 5, Expired: 5}, "unanswered<2%", false, false},
 		{Throughput{Failed: 5, Unknown: 5, Unsent: 5, Expired: 5}, "unanswered<=2%", true, false},
 		{Throughput{Unknown: 20}, "unanswered<20", false, false},
-		{Throughput{Unknown: 20}, "failed<1%", true, true},
-		{Throughput{Expired: 20}, "throughput.failed <= 0", true, true},
+		{Throughput{Unknown: 20}, "failed<1%", false, true},
+		{Throughput{Expired: 20}, "throughput.failed <= 0", false, true},
 		{Throughput{Unknown: 20}, "failed<3%", true, false},
 		{Throughput{Unknown: 20, Failed: 20}, "failed<1%", false, false},
 	} {
@@ -110,7 +110,7 @@ func TestErrorRate(t *testing.T) {
 		r.Throughput.Ops = 900 // the others were acknowledged after the window
 		r.Latency.Response.Count = 980
 		slo, err := ParseSLO(c.slo)
-		if err != nil || r.Check([]SLO{slo}) != c.met || strings.Contains(r.SLOs[0].Shown(), "would be missed") != c.caveat {
+		if err != nil || r.Check([]SLO{slo}) != c.met || strings.Contains(r.SLOs[0].Shown(), "with unknown outcomes") != c.caveat {
 			t.Errorf("%+v: got %+v, %v", c, r.SLOs, err)
 		}
 	}

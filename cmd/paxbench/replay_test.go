@@ -41,7 +41,7 @@ func TestReplay(t *testing.T) {
 	if len(a.Faults) != 1 || len(b.Faults) != 1 {
 		t.Errorf("faults %+v and %+v", a.Faults, b.Faults)
 	}
-	for _, want := range []string{"recorded", "operations/s", "log bytes", "linearizable", "unavailable",
+	for _, want := range []string{"recorded", "operations/s", "log bytes", "linearizable", "outage",
 		"reproduced: the settings", "not reproduced: "} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %q in:\n%s", want, out)

@@ -102,6 +102,8 @@ func (r *Report) conclude(s Sets, all attempts, o Options) {
 		t[0].runs)
 	if significant(t[0], t[1]) {
 		r.fail(Regression, counts+": "+t[1].why)
+	} else if t[1].certain > t[0].bad {
+		r.Undecided = append(r.Undecided, counts+", which may be chance")
 	}
 	if why := all.failedOps(o.Threshold); why != "" {
 		r.fail(Regression, why)
@@ -197,14 +199,12 @@ type Objective struct {
 	Undecided bool `json:"undecided,omitempty"`
 }
 
-// misses counts the runs that missed an objective. A miss is certain unless the machine disturbed that figure. caveat
-// is the first result.SLO.Caveat of the other runs.
-func misses(runs []*result.Result, slo result.SLO) (t tally, caveat string) {
-	t = tally{runs: len(runs)}
+// misses counts the runs that missed an objective. A miss is certain unless the machine disturbed that figure.
+func misses(runs []*result.Result, slo result.SLO) tally {
+	t := tally{runs: len(runs)}
 	for _, run := range runs {
 		checked := *run // Check overwrites the run's own objectives
 		if checked.Check([]result.SLO{slo}) {
-			caveat = cmp.Or(caveat, checked.SLOs[0].Caveat)
 			continue
 		}
 		t.bad++
@@ -213,16 +213,12 @@ func misses(runs []*result.Result, slo result.SLO) (t tally, caveat string) {
 			t.certain++
 		}
 	}
-	return t, caveat
+	return t
 }
 
 func (r *Report) checkObjectives(s Sets, slos []result.SLO) {
 	for _, slo := range slos {
-		a, _ := misses(s.A, slo)
-		b, caveat := misses(s.B, slo)
-		if caveat != "" {
-			r.Notes = append(r.Notes, fmt.Sprintf("a run of B met %s, but %s", slo.Text, caveat))
-		}
+		a, b := misses(s.A, slo), misses(s.B, slo)
 		o := Objective{Text: slo.Text, MetA: a.runs - a.bad, MetB: b.runs - b.bad, Met: 2*b.bad < b.runs}
 		why := fmt.Sprintf("B missed %s in %d of %d runs; the last of them measured %s", slo.Text, b.bad, b.runs, b.why)
 		switch {

@@ -62,7 +62,7 @@ func TestFailures(t *testing.T) {
 		says    string
 	}{
 		"B cannot keep up":        {fine, every(1, behind), "", Regression, "", "B failed the load"},
-		"B sometimes cannot":      {fine, every(4, behind), "", OK, "", "in 2 of 8 runs"},
+		"B sometimes cannot":      {fine, every(4, behind), "", OK, "", "may be chance"},
 		"two timeouts are chance": {fine, rarely, "", OK, "", ""},
 		"B crawls":                {fine, crawls, "", Regression, "", "throughput"},
 		"A cannot keep up":        {every(1, behind), fine, "", Inconclusive, result.BySystem, behind},

@@ -27,7 +27,9 @@ func figures(names ...string) []result.Metric {
 	all := slices.DeleteFunc(result.Metrics(), func(m result.Metric) bool { return m.Title == "" })
 	for _, name := range names {
 		m := metricNamed(name)
-		if !slices.ContainsFunc(all, func(other result.Metric) bool { return other.Name == m.Name }) {
+		if i := slices.IndexFunc(all, func(other result.Metric) bool { return other.Name == m.Name }); i >= 0 {
+			all[i] = m // the outage then needs no fault
+		} else {
 			all = append(all, m)
 		}
 	}

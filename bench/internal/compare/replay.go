@@ -84,7 +84,6 @@ func outcomes(was, again *result.Result) render.Table {
 	for i := range min(len(was.Faults), len(again.Faults)) {
 		name := fmt.Sprintf("%s %s: ", was.Faults[i].Kind, was.Faults[i].Target)
 		row(name+"outage", func(r *result.Result) float64 { return float64(r.OutageLength(&r.Faults[i])) }, nanos)
-		row(name+"unavailable", func(r *result.Result) float64 { return float64(r.Faults[i].Unavailable) }, nanos)
 		t.Add("  nodes hit", fmt.Sprint(was.Faults[i].Nodes), fmt.Sprint(again.Faults[i].Nodes), "")
 	}
 	t.Add("safety", was.Safety.Verdict, again.Safety.Verdict, "")

@@ -256,7 +256,7 @@ func (r *FailoverRecord) Page() *render.Page {
 }
 
 func (r *FailoverRecord) table() render.Table {
-	t := render.Table{Head: []string{"unavailable", "min", "p50", "interval of p50 (confidence)", "p90", "max",
+	t := render.Table{Head: []string{"time", "min", "p50", "interval of p50 (confidence)", "p90", "max",
 		"count", "never", ""}, Left: map[int]bool{8: true}}
 	all := r.Distributions
 	if i := slices.IndexFunc(all, func(d Distribution) bool { return d.Name == "outage" }); i > 0 {

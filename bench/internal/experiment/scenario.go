@@ -289,7 +289,7 @@ type ScenarioRow struct {
 
 	Endless string `json:"endless,omitempty"` // the evidence if the duel livelocked, so that there is no result
 
-	// Unavailable is the unavailability after each kill or partition. It is result.Never if the outage lasted until the
+	// Unavailable is the outage after each kill or partition. It is result.Never if the outage lasted until the
 	// next fault or the end of the run.
 	Unavailable []int64 `json:"unavailable_ns,omitempty"`
 
@@ -336,9 +336,9 @@ func scenarioRow(label, mode, backoff string, r *result.Result) ScenarioRow {
 		switch f.Kind {
 		case "partition":
 			w.cut(r, f)
-			w.Unavailable = append(w.Unavailable, f.Unavailable)
+			w.Unavailable = append(w.Unavailable, r.OutageLength(f))
 		case "kill":
-			w.Unavailable = append(w.Unavailable, f.Unavailable)
+			w.Unavailable = append(w.Unavailable, r.OutageLength(f))
 		}
 	}
 	return w
@@ -518,14 +518,14 @@ func (r *ScenarioRecord) Page() *render.Page {
 		cells := []string{w.Label, result.Count(w.OpsPerS), result.Duration(l.P50), result.Duration(l.P99), w.slots(), ballots, perSlot}
 		switch r.Scenario {
 		case SplitBrain:
-			t.Head = []string{"", "ops/s", "p50", "p99", "slots", "ballots", "per slot", "minority's slots", "majority's slots", "two leaders seen", "refused", "unavailable"}
+			t.Head = []string{"", "ops/s", "p50", "p99", "slots", "ballots", "per slot", "minority's slots", "majority's slots", "two leaders seen", "refused", "outage"}
 			twoLeaders := fmt.Sprint(w.TwoLeaders)
 			if w.Mode == "basic" {
 				twoLeaders = "-" // it has no leader
 			}
 			cells = append(cells, fmt.Sprint(w.MinoritySlots), fmt.Sprint(w.MajoritySlots), twoLeaders, number(w.Refused), units.List(w.Unavailable, ", ", result.Duration))
 		case Holes:
-			t.Head = []string{"", "ops/s", "p50", "p99", "slots", "ballots", "per slot", "re-proposed", "holes", "time to fill", "unavailable"}
+			t.Head = []string{"", "ops/s", "p50", "p99", "slots", "ballots", "per slot", "re-proposed", "holes", "time to fill", "outage"}
 			reproposed := number(w.Reproposed)
 			if w.Mode == "basic" {
 				reproposed = "-"

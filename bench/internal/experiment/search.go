@@ -80,7 +80,6 @@ type search struct {
 	best      float64 // highest rate at which most runs met the objectives, or 0
 	missed    float64 // lowest rate at which most runs missed them, or 0
 	violated  *result.Result
-	caveat    string   // of the last run that met its objectives with one
 	unchecked []string // see result.Safety.NotChecked
 	system    *result.System
 	length    map[float64]time.Duration // of the runs at the rates that need more than the configured duration
@@ -273,11 +272,6 @@ func (s *search) measure(p *SearchPoint) error {
 			return bench.ErrInterrupted
 		}
 		s.lab.Log("%s/s: %s", result.Count(p.Rate), m.words())
-		for _, o := range r.SLOs {
-			if m.Met && o.Caveat != "" {
-				s.caveat = fmt.Sprintf("a run at %s/s met %s, but %s", result.Count(p.Rate), o.Text, o.Caveat)
-			}
-		}
 		m.Repeated = len(disturbed)
 		if m.Busy && !m.Met {
 			disturbed = append(disturbed, m)
@@ -458,9 +452,6 @@ func (s *search) record(partial bool) *SearchRecord {
 	if s.violated != nil {
 		r.Verdict, r.Violation = result.Violated, &s.violated.Safety
 		return r
-	}
-	if s.caveat != "" {
-		r.Notes = append(r.Notes, s.caveat)
 	}
 	if s.unchecked != nil {
 		r.Notes = append(r.Notes, "not checked: "+strings.Join(s.unchecked, "; "))

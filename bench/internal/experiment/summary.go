@@ -80,7 +80,7 @@ func (f Figure) estimate() stats.Estimate {
 func (f Figure) Format(key string) string {
 	metric := metricOf(key)
 	show := func(v float64) string {
-		if Unfinished(v) && (metric.NeedsFault || metric.Name == "unavailable") {
+		if Unfinished(v) && (metric.NeedsFault || metric.IsOutage()) {
 			return "not within the run"
 		}
 		return metric.Unit.Format(min(v, noAnswer))

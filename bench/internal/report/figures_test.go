@@ -374,10 +374,10 @@ func checkFormats(t *testing.T, r *result.Result) {
 	}
 	for i, f := range r.Faults {
 		page = append(page,
-			fmt.Sprintln(f.Kind, d(f.At), d(f.Healed), d(f.Outage), d(f.Unavailable), d(f.LongestGap), d(f.Recovered), d(f.UnavailableAfterHeal)),
+			fmt.Sprintln(f.Kind, d(f.At), d(f.Healed), d(f.Outage), d(f.Recovered), d(f.UnavailableAfterHeal)),
 			fmt.Sprintln(f.Kind, d(f.RecoveredAfterHeal), n(f.Failed), n(f.Unknown), "-", d(f.ExtraLatency),
 				result.Percent(f.FailedShare())))
-		lines = append(lines, fmt.Sprintf("%g fault%d-unavailable-ns", float64(f.Unavailable), i+1))
+		lines = append(lines, fmt.Sprintf("%g fault%d-unavailable-ns", float64(f.Outage), i+1))
 	}
 	var logged []string
 	for _, name := range result.Series {
