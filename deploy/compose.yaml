@@ -1,7 +1,8 @@
-# A three-node cluster on one machine, for trying paxbench out: docker compose -f deploy/compose.yaml up -d
+# A three-node cluster on one machine, for trying paxbench out. See "Compose" in docs/operate/deploy.md.
 # The machine is a single point of failure. To use several machines, see kubernetes.yaml and paxbench.service.
-# Reach it from this machine: paxbench status --cluster-id 7 --targets 127.0.0.1:7001
-# Set the NODE_ variables in deploy/.env: see "Compose" in docs/operate/deploy.md.
+# Set NODE_CLUSTER_ID and any other NODE_ variables in deploy/.env, start the nodes, and create the cluster once:
+#   docker compose -f deploy/compose.yaml up -d
+#   paxbench init --cluster-id NUMBER --targets 127.0.0.1:7001
 name: paxbench
 
 x-node: &node
@@ -9,9 +10,8 @@ x-node: &node
   pull_policy: never # n1 builds the image, and the other nodes use it
   command:
     - serve
-    - --start=auto
     # Give each installation its own ID before its first start, so that nodes, clients and alerts tell them apart.
-    - --cluster-id=7
+    - --cluster-id=${NODE_CLUSTER_ID:?set it in deploy/.env to a number that no other installation has}
     # The nodes reach each other by their services' names. The spare IDs let a node join without a restart of the others.
     - --peer-addrs=1=n1:7001,2=n2:7001,3=n3:7001,4=n4:7001,5=n5:7001,6=n6:7001
     - --listen=0.0.0.0:7001

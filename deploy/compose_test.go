@@ -254,6 +254,11 @@ paxbench cert --dir certs >/dev/null; paxbench cert --dir deploy/certs >/dev/nul
 		o.followManual()
 		o.expectTLS()
 		o.run(`docker cp $(docker compose -f deploy/compose.yaml ps -q n1):/data/state - | tar -t | grep kv.db`)
+
+		o.run(o.local(`docker compose -f deploy/compose.yaml down --volumes; docker compose -f deploy/compose.yaml up -d
+until paxbench status --cluster-id 7 --targets 127.0.0.1:7001 2>&1 | grep 'no cluster yet'; do sleep 1; done`))
+		o.follow("### Start", "")
+		o.expect(0)
 	})
 	t.Run("plain and memory", func(t *testing.T) {
 		o := o.project(t, "memory")
@@ -277,6 +282,7 @@ func (o operator) project(t *testing.T, store string) *operator {
 	o.configure("")
 	o.run("store=" + store + `; rm -f exported *.backup
 printf '%s\n' COMPOSE_PROJECT_NAME=$NAME-$store NODE_STORE=$store NODE_IMAGE=$NAME:old NODE_FILES=4096 >deploy/.env`)
+	o.run(o.block("deploy.md", "### Choose a cluster ID", "sh"))
 	t.Cleanup(func() {
 		if t.Failed() {
 			o.run(`docker compose -f deploy/compose.yaml logs --tail 3 || true`)
@@ -289,6 +295,7 @@ printf '%s\n' COMPOSE_PROJECT_NAME=$NAME-$store NODE_STORE=$store NODE_IMAGE=$NA
 // followManual takes a cluster from its start to a restore, and returns the keys that it must then have.
 func (o *operator) followManual() (saved []string) {
 	o.run(o.block("deploy.md", "### Limit CPU and memory", "sh"))
+	o.configure("-    - serve\n+    - serve\n+    - --start=auto\n") // the old image does not wait for init
 	o.follow("### Start", "")
 	o.expect(3)
 	acknowledged := o.write()

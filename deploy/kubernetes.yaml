@@ -1,6 +1,7 @@
 # A three-node cluster for Kubernetes 1.30 or newer: kubectl apply -f deploy/kubernetes.yaml
 # It has run on no Kubernetes cluster, so try it in staging first.
-# First create the secret paxbench-certs: see "Kubernetes" in docs/operate/deploy.md.
+# First create the ConfigMap paxbench-cluster and the secret paxbench-certs. The pods become ready only after
+# 'paxbench init': see "Kubernetes" in docs/operate/deploy.md.
 # Each pod has a stable name and its own volume. Its IP address may change on every restart.
 apiVersion: v1
 kind: ConfigMap
@@ -68,7 +69,7 @@ metadata:
 spec:
   serviceName: paxbench
   replicas: 3
-  # Bootstrapping a cluster requires all nodes to be running at the same time.
+  # No pod is ready before the cluster is created, which requires all nodes to be running.
   podManagementPolicy: Parallel
   # With Parallel, a RollingUpdate may delete a pod while another is not ready, and it ignores the disruption budget.
   # After a change, restart the pods yourself, one at a time: see "Kubernetes" in docs/operate/deploy.md.
@@ -114,15 +115,16 @@ spec:
           image: paxbench
           args:
             - serve
-            - --start=auto
-            # Give each installation its own ID before its first start, so that nodes, clients and alerts tell them apart.
-            - --cluster-id=7
             - --config=/config/$(POD_NAME)
             - --listen=0.0.0.0:7001
             - --tls=/certs/node
             - --http=0.0.0.0:7002
             - --data-dir=/data
           env:
+            # Each installation needs its own ID, so that nodes, clients and alerts tell them apart.
+            - name: PAXBENCH_CLUSTER_ID
+              valueFrom:
+                configMapKeyRef: {name: paxbench-cluster, key: id}
             - {name: PAXBENCH_KV_AUTO_COMPACT, value: "true"} # not a flag, so that an older image still starts
             - {name: PAXBENCH_KV_HTTP, value: "0.0.0.0:8001"}
             - {name: PAXBENCH_TLS, value: /admin/client-admin} # for kubectl exec; the node's flag overrides it

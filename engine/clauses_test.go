@@ -179,7 +179,7 @@ func TestRejoinIsNotOverridden(t *testing.T) {
 		c.Node, c.Cluster, c.Dir, c.NewStateMachine = 1, 77, "dir", fake.NewTally
 		c.Members = map[wire.NodeID]string{1: "a:1", 2: "b:1", 3: "c:1"}
 		full := c.withDefaults()
-		if err := full.validate(); (err == nil) != c.valid || full.Unattended {
+		if err := full.validate(); (err == nil) != c.valid || full.startsByItself() && full.Rejoin {
 			t.Errorf("%+v: unattended: %v, %v", c.Config, full.Unattended, err)
 		}
 	}

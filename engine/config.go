@@ -31,6 +31,10 @@ import (
 // Config configures a node. Node, Cluster, Members, Dir and NewStateMachine are required, except that a joining node
 // needs no Members. For all other fields, the zero value selects the default.
 //
+// Use the same Config at every start. A node that has data resumes. One with an empty directory recovers from its peers, as
+// with Rejoin, and so does one with a damaged or diverged log, if enough intact peers answer. If there is no cluster yet,
+// the node waits for [Node.Bootstrap] or "paxbench init".
+//
 // All nodes must agree on the IDs in Members and on Mode, Quorums, Auxiliary, Groups, Lease, Learn and StateMachineName.
 // These settings are called the cluster's descriptor, and are stored in the data directory. Nodes whose descriptors differ
 // refuse each other. To correct a mistake, a node that has never voted may be restarted with different settings.
@@ -67,7 +71,7 @@ type Config struct {
 
 	// JoinVia holds the addresses of one or more members of a running cluster. The node asks that cluster to add it to
 	// every group, and keeps trying in the background; [Node.Ready] says what it is waiting for. Its ID may be any that the
-	// cluster has never used. JoinVia implies Join, and Unattended unless Bootstrap is set. It requires the TCP transport.
+	// cluster has never used. JoinVia implies Join. It requires the TCP transport.
 	//
 	// A node that is a member, or has been removed, ignores JoinVia. A restart therefore does not need it, but a node
 	// that has lost its data does.
@@ -79,10 +83,12 @@ type Config struct {
 	// JoinAsReplica makes JoinVia add the node as a read replica instead of a voter.
 	JoinAsReplica bool
 
-	// Bootstrap creates the data directory. Set it for the first start only. With Bootstrap, Open rejects a directory
-	// that has been used. Without it, Open rejects an empty or missing directory, because a node that has lost its
-	// votes must not vote. If the first start was interrupted before the node could participate, Bootstrap may be set
-	// again.
+	// Bootstrap creates the data directory, and asks for a new cluster, for which a majority of empty members is enough.
+	// It is for tests, and for your own Transport, with which Open otherwise rejects an empty or missing directory. In
+	// production, call [Node.Bootstrap] instead.
+	//
+	// Set it for the first start only, because Open then rejects a directory that has been used. If the first start was
+	// interrupted before the node could participate, set it again.
 	Bootstrap bool
 
 	// AcceptTornTail asserts that a bad last write in the log was never acknowledged. The node truncates it and votes as
@@ -120,13 +126,9 @@ type Config struct {
 	// the TCP transport. Leaving it set only makes each start slower.
 	RebuildStore bool
 
-	// Unattended lets the node choose between bootstrap, normal restart and rejoin. Use it when the node is always
-	// started with the same settings, for example by an orchestrator. It requires the TCP transport.
-	//
-	// A node that has data restarts normally. If the directories of all members are empty, the cluster is bootstrapped,
-	// which requires all members to be up. If only this node's directory is empty, the node recovers as with Rejoin. So
-	// does a node with a damaged or diverged log, if enough intact peers answer. A single-node cluster has no peer to ask, so
-	// it needs Bootstrap as well, on every start.
+	// Unattended has the effect of calling [Node.Bootstrap] at every start: whenever the directories of all members are
+	// empty, they create a new cluster. That includes the case that all have lost their volumes, so it is for trials and
+	// tests. A single-node cluster needs Bootstrap as well, on every start. It requires the TCP transport.
 	Unattended bool
 
 	// Groups is the number of replicated logs, which have the IDs 1 to Groups. It must be the same on every node. The
@@ -331,6 +333,9 @@ type Config struct {
 
 	command
 
+	awaitsInit      bool // no start flag was given, so the node creates no cluster until it is asked to
+	requestsCluster bool // Bootstrap or Unattended was given
+
 	minElectionTicks int    // lower bound of the adaptive election timeout; 0 disables adaptation
 	stallTicks       int    // set only by tests
 	limits           Limits // set only by tests
@@ -346,7 +351,7 @@ func (c *Config) fromCommand() *adminapi.Command { return hidden.Get(&c.command)
 func (c Config) withDefaults() Config {
 	c.Members, c.PeerAddrs, c.Auxiliary = maps.Clone(c.Members), maps.Clone(c.PeerAddrs), slices.Clone(c.Auxiliary)
 	c.completeJoin()
-	c.Unattended = c.Unattended && !c.Rejoin
+	c.completeStart()
 	c.Groups = cmp.Or(c.Groups, 1)
 	c.Listen = cmp.Or(c.Listen, c.Members[c.Node])
 	if c.Tick == 0 && c.HeartbeatTicks == 0 && c.ElectionTicks == 0 {
@@ -367,6 +372,16 @@ func (c Config) withDefaults() Config {
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	return c
 }
+
+// completeStart decides how the node starts. Only the TCP transport can ask the peers what an empty directory means.
+func (c *Config) completeStart() {
+	c.Unattended = c.Unattended && !c.Rejoin
+	c.requestsCluster = c.Bootstrap || c.Unattended
+	c.awaitsInit = !c.requestsCluster && !c.Rejoin && c.Transport == nil
+}
+
+// startsByItself reports whether the data directory and the peers decide between a restart, a recovery and a first start.
+func (c *Config) startsByItself() bool { return c.Unattended || c.awaitsInit }
 
 // GroupsMax is the upper limit for Config.Groups. Every group has its own buffers.
 const GroupsMax = 4096

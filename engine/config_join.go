@@ -19,7 +19,6 @@ func (c *Config) completeJoin() {
 	c.JoinVia = slices.Clone(c.JoinVia)
 	if len(c.JoinVia) > 0 {
 		c.Join = true
-		c.Unattended = c.Unattended || !c.Bootstrap
 	}
 	// With other members or Bootstrap, the same Config could bootstrap a second cluster on an empty directory.
 	if !c.Join && len(c.Members) <= 1 && !c.Bootstrap {

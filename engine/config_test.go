@@ -41,11 +41,12 @@ func TestWhoIsAnInitialMember(t *testing.T) {
 		cfg := Config{Node: id, Cluster: 77, Groups: 1, Dir: t.TempDir(), Listen: own, JoinVia: []string{via}}
 		edit(&cfg)
 		cfg.completeJoin()
+		cfg.completeStart()
 		c.Must(cfg.detectInitialMember())
 		if cfg.Join == initial || maps.Equal(cfg.Members, c.Members) != initial {
 			t.Errorf("%s: joins: %v, with the members %v", name, cfg.Join, cfg.Members)
 		}
-		if cfg.Bootstrap || cfg.Unattended == cfg.Rejoin {
+		if cfg.Bootstrap || cfg.startsByItself() == cfg.Rejoin {
 			t.Errorf("%s: Bootstrap: %v, Unattended: %v", name, cfg.Bootstrap, cfg.Unattended)
 		}
 	}

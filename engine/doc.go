@@ -14,12 +14,11 @@
 // Then call [Open] on every node:
 //
 //	node, err := engine.Open(engine.Config{
-//		Node:       1,
-//		Cluster:    42,
-//		Members:    map[wire.NodeID]string{1: "a:7000", 2: "b:7000", 3: "c:7000"},
-//		Dir:        "/var/lib/app",
-//		TLS:        certificate, // from package transport/certs; optional on loopback
-//		Unattended: true,
+//		Node:    1,
+//		Cluster: 42,
+//		Members: map[wire.NodeID]string{1: "a:7000", 2: "b:7000", 3: "c:7000"},
+//		Dir:     "/var/lib/app",
+//		TLS:     certificate, // from package transport/certs; optional on loopback
 //		NewStateMachine: func(wire.GroupID) engine.StateMachine {
 //			return engine.Simple{Do: apply, Read: read, Save: save, Load: load}
 //		},
@@ -46,9 +45,10 @@
 //
 // # Starting a node
 //
-// A node that has lost its data must not vote, because it could contradict its earlier votes. Open therefore rejects an
-// empty data directory unless told why it is empty. Either set Config.Bootstrap for a node's first start only, or set
-// Config.Unattended on every start and let the node find out from its peers.
+// A node that has lost its data must not vote, because it could contradict its earlier votes. A node with an empty data
+// directory therefore asks its peers, and recovers from them. If they are empty too, the cluster may be new, or may have
+// lost all its volumes. Only you know which, so the nodes wait until you call [Node.Bootstrap] on one of them, or run
+// "paxbench init". Use the same Config at every start.
 //
 // # Guarantees
 //

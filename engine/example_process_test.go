@@ -13,7 +13,7 @@ import (
 )
 
 // This example shows one process of a three-node cluster. All three run the same program, each with its own ID and
-// directory.
+// directory. Once they run, "paxbench init" or Node.Bootstrap creates the cluster.
 func Example_process() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
@@ -27,7 +27,7 @@ func Example_process() {
 	})
 	seen := typed.NewQuery(app, "seen", func(s *state, _ typed.Env, page string) (int, error) { return s.Seen[page], nil })
 	node, err := engine.Open(engine.Config{
-		Node: id, Cluster: 7, Members: members, Dir: "data", Unattended: true,
+		Node: id, Cluster: 7, Members: members, Dir: "data",
 		NewStateMachine: app.NewStateMachine, StateMachineVersion: 1,
 	})
 	if err != nil {

@@ -145,6 +145,7 @@ func (h groupHost) Joining(id wire.NodeID) bool { return h.g.node.sponsor.Waits(
 // The node's identity.
 
 func (h groupHost) AwaitsClearance() bool { return h.g.node.admission.AwaitsClearance() }
+func (h groupHost) AwaitsInit() bool      { return h.g.node.admission.AwaitsInit() }
 func (h groupHost) NewlyInvited() bool    { return h.g.node.admission.NewlyInvited() }
 func (h groupHost) Voted()                { h.g.node.admission.Voted() }
 func (h groupHost) Outdated(why string)   { h.g.node.admission.Outdated(why) }

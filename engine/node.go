@@ -93,14 +93,14 @@ type Node struct {
 
 // Open starts a node. It loads the snapshots and the log from the data directory, and syncs them to disk before it
 // sends any message. Open does not wait for a leader to be elected; see [Node.Ready]. To write, call
-// [Group.Do] on node.Group(1), which does wait.
+// [Group.Do] on node.Group(1), which does wait. The nodes of a new cluster wait for [Node.Bootstrap].
 //
 // Open fails if the configuration is invalid (all problems are joined into one error), if it cannot listen on the
 // address, if that would expose the node without TLS (see Config.Insecure), or if the data directory is:
 //
 //   - in memory, as on tmpfs, and the fsync policy is not never
 //   - in use by another process: wal.ErrInUse
-//   - empty, and Bootstrap is not set: wal.ErrNotBootstrapped
+//   - empty, with your own Transport, and Bootstrap is not set: wal.ErrNotBootstrapped
 //   - not empty, and Bootstrap is set: wal.ErrHistory
 //   - from another node or cluster, or used with other settings: *wal.IdentityError
 //   - damaged: *wal.CorruptError or *MissingError
@@ -114,7 +114,7 @@ func Open(c Config) (*Node, error) {
 	c = c.withDefaults()
 	c.detectJoinedLog()
 	err := c.detectInitialMember()
-	if c.Unattended && c.Listener != nil {
+	if c.startsByItself() && c.Listener != nil {
 		c.Listener = listener
 	}
 	c.Logger = PatientLogger(c.Logger)

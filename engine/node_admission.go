@@ -42,7 +42,8 @@ func (n *Node) runID() uint64 {
 func (n *Node) openAdmission(descriptor *identity.Agreement, startsAlone bool) (err error) {
 	c, pc := &n.c, n.c.paxos(1)
 	ac := admission.Config{
-		Node: c.Node, Nodes: c.nodes(), Join: c.Join, Bootstrap: c.Bootstrap, Unattended: c.Unattended,
+		Node: c.Node, Nodes: c.nodes(), Join: c.Join, Bootstrap: c.Bootstrap, Unattended: c.startsByItself(),
+		AwaitsInit: c.awaitsInit, Requested: c.requestsCluster,
 		AcceptTornTail: c.AcceptTornTail, StartsAlone: startsAlone, Auxiliary: c.auxiliary(), Simulated: n.driver != nil,
 		Quorums: c.Quorums, RecoveryQuorum: min(pc.HealQuorum(), len(pc.Nodes)-1),
 		RunID: n.runID(), Descriptor: descriptor, FS: c.dirFS(), Dir: c.Dir, Log: n.log,

@@ -14,10 +14,13 @@ import (
 
 // This file lets an initial member use Config.JoinVia too. Its directory, or else the cluster, supplies Config.Members.
 
-func init() { adminapi.ReadRecorded = datadir.ReadRecorded }
+func init() {
+	adminapi.ReadRecorded = datadir.ReadRecorded
+	adminapi.OwnAddrs = membership.OwnAddrs
+}
 
 // detectInitialMember clears Join and sets Members if a node with JoinVia is an initial member. It never makes the node
-// bootstrap by itself: an empty one waits for all other initial members, as Unattended demands.
+// bootstrap by itself: an empty one waits for all other initial members.
 func (c *Config) detectInitialMember() error {
 	if len(c.JoinVia) == 0 || c.validateJoin() != nil {
 		return nil
@@ -75,7 +78,7 @@ func (c *Config) detectJoinedLog() {
 // forbidBootstrap keeps the node from bootstrapping without the other initial members.
 func (c *Config) forbidBootstrap() {
 	c.Bootstrap = false
-	c.Unattended = !c.Rejoin
+	c.Unattended = c.requestsCluster && !c.Rejoin
 }
 
 // findAddrs completes Members from the directory, or else from the cluster.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/paxbench/paxbench/engine/internal/replica"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -75,6 +76,9 @@ func (n *Node) caughtUp() error {
 		return err
 	}
 	if why := n.admission.Waits(); why != "" {
+		if n.admission.AwaitsInit() {
+			return adminapi.NoClusterError(why)
+		}
 		return errors.New(why)
 	}
 	for _, g := range n.groups {

@@ -84,12 +84,12 @@ func (n *Node) load() ([]*paxos.State, error) {
 	startsAlone := c.Unattended && c.Bootstrap && !c.Join
 	toldToRejoin := c.Rejoin
 	l := &datadir.Loader{
-		Settings: *c.settings(), Bootstrap: c.Bootstrap, Rejoin: c.Rejoin, Unattended: c.Unattended,
+		Settings: *c.settings(), Bootstrap: c.Bootstrap, Rejoin: c.Rejoin, Unattended: c.startsByItself(),
 		AcceptTornTail: c.AcceptTornTail, StrictTornTail: c.StrictTornTail, Tuning: n.walConfig(),
 		TailBytes: n.budget().Tail(n.limits.TailBytes),
 		Handshake: n.runID() != 0, Simulated: n.driver != nil, Host: loaderHost{n}, Log: n.log,
 		NewStateMachine: n.newStateMachine, RebuildStore: c.RebuildStore, PeerAddrs: c.PeerAddrs, TLS: c.TLS,
-		JoinVia: c.JoinVia,
+		JoinVia: c.JoinVia, AwaitsInit: c.awaitsInit,
 	}
 	if n.driver != nil {
 		l.FirstLevel = n.driver.c.FirstLevel

@@ -27,12 +27,18 @@ type Welcome struct {
 	Members map[wire.NodeID]string `json:"members"`
 	Groups  int                    `json:"groups"`
 
+	// ReadReplicas holds the addresses of the group's read replicas.
+	ReadReplicas map[wire.NodeID]string `json:"read_replicas,omitempty"`
+
 	// Short names the resource whose shortage keeps the node from voting: "room" for disk space or "files" for file
 	// descriptors. It is empty if there is no shortage.
 	Short string `json:"short,omitempty"`
 
 	// Founding is the cluster UUID in hexadecimal, or empty if none has been chosen yet.
 	Founding string `json:"founding,omitempty"`
+
+	// AwaitsInit reports that the node is empty, has found no cluster, and waits for [Node.Bootstrap].
+	AwaitsInit bool `json:"awaits_init,omitempty"`
 
 	// Queries is always true. A client of v0.9.0 sends Queries frames only if it is set.
 	Queries bool `json:"queries,omitempty"`
@@ -67,6 +73,8 @@ func (h serverHost) Stopping() <-chan struct{} { return h.n.stopping }
 func (h serverHost) GroupsStatus() any         { return h.n.groupsStatus() }
 
 func (h serverHost) Reach(m wire.Member) adminapi.Link { return h.n.addrs.Reach(m) }
+
+func (h serverHost) Bootstrap(ctx context.Context) error { return h.n.Bootstrap(ctx) }
 
 // Health adds the findings of the other duties to the node's checkup.
 func (h serverHost) Health() *adminapi.Report {
@@ -136,6 +144,7 @@ func (h serverHost) Welcome(id wire.GroupID) []byte {
 	}
 	if g := n.Group(id); g != nil {
 		w.Members = n.addrs.Members(&g.view)
+		w.ReadReplicas = g.readReplicas()
 		w.SlowQueries = g.applier.Reader.HasSlowQueries()
 		if !g.loop.Alone() {
 			w.Leader = g.loop.Leader()
@@ -147,10 +156,14 @@ func (h serverHost) Welcome(id wire.GroupID) []byte {
 	}
 	w.Founding = n.ClusterUUID()
 	w.Short = n.waiting.Short()
+	w.AwaitsInit = n.admission.AwaitsInit()
+	if w.AwaitsInit {
+		w.Leader = 0 // in the modes without a leader, the node would name itself
+	}
 	cached := &n.welcomes[w.Leader%wire.NodeID(len(n.welcomes))]
 	if c := cached.Load(); c != nil && c.Leader == w.Leader && c.Short == w.Short && c.Founding == w.Founding &&
 		c.Forwards == w.Forwards && c.SlowQueries == w.SlowQueries && c.Recovering == w.Recovering &&
-		maps.Equal(c.Members, w.Members) {
+		c.AwaitsInit == w.AwaitsInit && maps.Equal(c.Members, w.Members) && maps.Equal(c.ReadReplicas, w.ReadReplicas) {
 		return c.text
 	}
 	text, err := json.Marshal(w)
@@ -159,6 +172,19 @@ func (h serverHost) Welcome(id wire.GroupID) []byte {
 	}
 	cached.Store(&encodedWelcome{w.Welcome, w.Recovering, text})
 	return text
+}
+
+// readReplicas returns the addresses of the group's read replicas, or nil if it has none.
+func (g *Group) readReplicas() map[wire.NodeID]string {
+	replicas := g.loop.Members().Newest().ReadReplicas
+	if len(replicas) == 0 {
+		return nil
+	}
+	addrs := make(map[wire.NodeID]string, len(replicas))
+	for _, m := range replicas {
+		addrs[m.Node] = m.Addr
+	}
+	return addrs
 }
 
 // encodedWelcome is a cached answer. During an election, every client of every group asks for one of the same few.

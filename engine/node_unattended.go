@@ -13,7 +13,7 @@ import (
 // rejoinsAfter reports whether a node that has failed to open with err tries again, as with Config.Rejoin.
 func (n *Node) rejoinsAfter(err error) bool {
 	c := &n.c
-	if !c.Unattended || c.Rejoin || c.AcceptTornTail {
+	if !c.startsByItself() || c.Rejoin || c.AcceptTornTail {
 		return false
 	}
 	if !datadir.IsLoss(err) && offline.Cause(err) != remedy.Diverged { // an outvoted node has another cause

@@ -130,6 +130,14 @@ func (n *network) waitHealthy(target string) {
 	}
 }
 
+// create runs init.
+func (n *network) create(targets string) {
+	n.t.Helper()
+	if out, err := n.run("init --cluster-id 7 --targets " + targets); err != nil {
+		n.t.Fatalf("init: %v\n%s", err, out)
+	}
+}
+
 // TestDeployedCommandLines runs a cluster with the command line from each file in deploy/. It checks that:
 //   - the same command line works for the first start and for restarts;
 //   - a node keeps running while its peers' names do not resolve yet;
@@ -168,18 +176,20 @@ func TestDeployedCommandLines(t *testing.T) {
 					t.Errorf("node %d took %v to stop, and is killed after %v", i+1, took, d.stop)
 				}
 			}
-			healthy := func(first string) {
+			targets := func(first string) string {
 				if d.published {
 					first += ":7001," + at[d.hosts[1]] + ":7001," + at[d.hosts[2]]
 				}
-				n.waitHealthy(first + ":7001")
+				return first + ":7001"
 			}
+			healthy := func(first string) { n.waitHealthy(targets(first)) }
 			for i := range nodes {
 				dirs[i] = filepath.Join(t.TempDir(), "data")
 				start(i)
 			}
 			time.Sleep(time.Second) // let the nodes run while no name resolves
 			n.names(at)
+			n.create(targets("10.77.0.1"))
 			healthy("10.77.0.1")
 			stop(1)
 			start(1)
@@ -235,6 +245,7 @@ func TestOtherNamespace(t *testing.T) {
 			}
 			first := d.hosts[0] + "." + namespace + ".svc:7001"
 			cluster := " --cluster-id 7 --targets " + first
+			n.create(first)
 			n.waitHealthy(first)
 			must(n, "kv put a 1"+cluster)
 			if changed {

@@ -147,6 +147,7 @@ func TestDocumentedReplacement(t *testing.T) {
 	for id := range c.addrs {
 		c.deploy(d, id)
 	}
+	c.says(exitOK, "created", "init")
 	c.waitHealthy()
 	l := c.load()
 	l.goesOn(t)

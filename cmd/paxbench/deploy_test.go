@@ -42,6 +42,10 @@ func readDeployment(t *testing.T, file string) (d deployment) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if shipped := regexp.MustCompile(`(?i)cluster.id[= ]\d|[-_]start\b|--bootstrap`).Find(raw); shipped != nil {
+		t.Errorf("%s has %q: it must neither choose a cluster ID, nor create a cluster", file, shipped)
+	}
+	raw = regexp.MustCompile(`\$\{NODE_CLUSTER_ID:\?.*\}|NUMBER`).ReplaceAll(raw, []byte("7"))
 	text := string(raw)
 	seconds := func(pattern string) time.Duration {
 		found := regexp.MustCompile(pattern).FindStringSubmatch(text)
@@ -133,15 +137,18 @@ func readDeployment(t *testing.T, file string) (d deployment) {
 			t.Fatal(err)
 		}
 		d.args, d.pods = set.Spec.Template.Spec.Containers[0].Args, config.Data
+		var env []string
 		var earlier []string // Kubernetes expands only the variables that are defined earlier in the list
 		for _, v := range set.Spec.Template.Spec.Containers[0].Env {
 			if v.ValueFrom.FieldRef.FieldPath == "metadata.namespace" {
 				earlier = append(earlier, "$("+v.Name+")", namespace)
+			} else if v.Name == "PAXBENCH_CLUSTER_ID" {
+				env = append(env, v.Name+"=7")
 			} else if v.Name == "PAXBENCH_PEER_DOMAIN" {
 				d.domain = strings.NewReplacer(earlier...).Replace(v.Value)
 			}
 		}
-		d.env = func(int) []string { return nil }
+		d.env = func(int) []string { return slices.Clip(env) }
 		d.stop = seconds(`terminationGracePeriodSeconds: (\d+)`)
 	}
 	names := peersFlag.FindStringSubmatch(d.settings())

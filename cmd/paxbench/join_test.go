@@ -2,9 +2,11 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -55,7 +57,7 @@ func TestJoinVia(t *testing.T) {
 	for id := range c.servers {
 		c.kill(id)
 	}
-	run("refound", "--copy", "--yes", "--from", c.dirs[5], "--from", c.dirs[3], "--to", tmp+"/new")
+	run("refound", "--peers", c.format(slices.Collect(maps.Keys(c.addrs))...), "--yes", "--from", c.dirs[5], "--from", c.dirs[3], "--to", tmp+"/new")
 	c.dirs[5], c.peers[5] = tmp+"/new", c.format(5)
 	c.start(5)
 	c.startWithoutPeers("[2 5]", 2, "--join-via", c.addrs[5])

@@ -71,7 +71,7 @@ func TestKVCommands(t *testing.T) {
 		t.Fatal(errs)
 	}
 	c.kill(1)
-	for _, line := range [][]string{{"restore", backup}, {"refound", "--copy", "--yes", "--from", old}} {
+	for _, line := range [][]string{{"restore", backup}, {"refound", "--peers", c.peers[1], "--yes", "--from", old}} {
 		c.dirs[1] = filepath.Join(t.TempDir(), "new")
 		if code, _, errs := spawn(t, append(line, "--to", c.dirs[1])...); code != exitOK {
 			t.Fatal(errs)

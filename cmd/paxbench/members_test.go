@@ -403,12 +403,6 @@ func TestMembersReplaceDead(t *testing.T) {
 			t.Errorf("%v: exit %d, no %q:\n%s", args, code, says, errs)
 		}
 	}
-	c.dirs[5], c.addrs[5], c.peers[5] = filepath.Join(t.TempDir(), "data"), freeAddrs(t, 1)[0],
-		c.peers[4]+",5="+freeAddrs(t, 1)[0]
-	if code, _, errs := spawn(t, c.args(5, "--join")...); code != exitRuntime ||
-		!strings.Contains(errs, "once with --rejoin") || !strings.Contains(errs, "--bootstrap as well") {
-		t.Errorf("an empty directory: exit %d\n%s", code, errs)
-	}
 	c.start(4, "--join")
 	l.goesOn(t)
 	c.audit(l, 1, 2, 4)

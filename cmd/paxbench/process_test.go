@@ -508,7 +508,7 @@ func TestServeRefusals(t *testing.T) {
 			t.Errorf("%v: exit %d, no %q in:\n%s", args, code, want, errs)
 		}
 	}
-	refuse("--bootstrap", serveArgs(1, dir, peers)...) // an empty directory needs --bootstrap
+	refuse("--start alone", serveArgs(1, dir, peers, "--start", "auto")...) // there is no peer to ask
 	s := startServer(t, serveArgs(1, dir, peers, "--bootstrap")...)
 	refuse("in use", serveArgs(1, dir, "1="+freeAddrs(t, 1)[0])...)
 	refuse("another process listens there", serveArgs(1, filepath.Join(t.TempDir(), "other"), peers, "--bootstrap")...)

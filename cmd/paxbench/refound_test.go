@@ -46,7 +46,11 @@ func TestRefoundKeepsStore(t *testing.T) {
 		t.Fatalf("exit %d: %s", code, errs)
 	}
 	c.kill(1)
-	code, out, errs := spawn(t, "refound", "--copy", "--yes", "--from", c.dirs[1], "--to", filepath.Join(t.TempDir(), "new"))
+	refound := []string{"refound", "--copy", "--yes", "--from", c.dirs[1], "--to", filepath.Join(t.TempDir(), "new")}
+	if code, _, errs := spawn(t, refound...); code != exitUsage || !strings.Contains(errs, "--cluster-id other than 7") {
+		t.Errorf("a copy with the original's ID: exit %d\n%s", code, errs)
+	}
+	code, out, errs := spawn(t, append(refound, "--cluster-id", "8")...)
 	if code != exitOK || !strings.Contains(out, " --store disk") {
 		t.Errorf("exit %d\n%s%s", code, out, errs)
 	}

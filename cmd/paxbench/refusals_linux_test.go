@@ -29,7 +29,7 @@ func TestPlainTextNeedsLoopback(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	tls := " --tls " + filepath.Join(certs, "node-1")
-	serve := "serve --node 1 --cluster-id 7 --peers 1=127.0.0.1:7001 --data-dir " + dir
+	serve := "serve --node 1 --cluster-id 7 --peers 1=127.0.0.1:7001 --start auto --data-dir " + dir
 	for flags, refused := range map[string]bool{
 		"--listen 0.0.0.0:7001":       true,
 		"--listen '[::]:7001'":        true,

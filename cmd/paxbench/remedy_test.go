@@ -45,7 +45,9 @@ func TestAdviceUnderSupervisor(t *testing.T) {
 		l.goesOn(t)
 		c.kill(3)
 		damageMiddle(t, c.dirs[3])
+		c.kill(2) // with both peers up, the node would recover by itself
 		refused(c, 3, nil, "start it once with --rejoin", rejoinWarning)
+		c.start(2, auto...)
 		follow(c, 3, auto, "PAXBENCH_REJOIN=true", rejoinWarning)
 		c.waitRecovered(3)
 		l.goesOn(t)

@@ -212,7 +212,8 @@ func TestDamagedStoreIsNeverKept(t *testing.T) {
 	c.damageStore(1)
 	c.removeSnapshots(1)
 	dir := filepath.Join(t.TempDir(), "new")
-	refound := []string{"refound", "--copy", "--yes", "--to", dir, "--from", c.dirs[1]}
+	peers := fmt.Sprintf("1=%s,2=%s,3=%s", c.addrs[0], c.addrs[1], c.addrs[2])
+	refound := []string{"refound", "--peers", peers, "--yes", "--to", dir, "--from", c.dirs[1]}
 	c.expect(exitRuntime, refound, c.dirs[1], "no other directory has slots")
 	c.expect(exitOK, append(refound, "--from", c.dirs[0]), "damaged store is left out", c.dirs[1], "--store disk",
 		"nothing that was acknowledged is missing")

@@ -23,12 +23,18 @@ type Welcome struct {
 	Members map[wire.NodeID]string `json:"members"`
 	Groups  int                    `json:"groups"`
 
+	// ReadReplicas holds the addresses of the group's read replicas.
+	ReadReplicas map[wire.NodeID]string `json:"read_replicas,omitempty"`
+
 	// Short names the resource shortage that keeps the node from voting: "room" for disk space, or "files" for file
 	// descriptors. It is empty if there is no shortage.
 	Short string `json:"short,omitempty"`
 
 	// Founding is the cluster UUID, which is chosen at bootstrap. It is empty if none has been chosen yet.
 	Founding string `json:"founding,omitempty"`
+
+	// AwaitsInit reports that the node is empty, has found no cluster, and waits for "paxbench init".
+	AwaitsInit bool `json:"awaits_init,omitempty"`
 
 	// Queries reports that the node accepts several queries in one frame. A Client refuses a node that does not.
 	Queries bool `json:"queries,omitempty"`

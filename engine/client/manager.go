@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/transport"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/netutil"
@@ -290,6 +291,9 @@ func (c *Client) welcomed(l *link, w *Welcome, took time.Duration, asking bool) 
 		if c.short.note(w); w.Leader == w.Node {
 			c.discovery.heard(Now())
 		}
+	}
+	if w.AwaitsInit {
+		c.lastErr = fmt.Errorf("client: %s: %s", l.addr, adminapi.NoCluster)
 	}
 	if w.Groups > 0 && uint64(c.c.Group) > uint64(w.Groups) {
 		c.lastErr = fmt.Errorf("client: %s has groups 1 to %d, not %d", l.addr, w.Groups, c.c.Group)

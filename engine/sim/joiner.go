@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/paxbench/paxbench/engine/paxos"
@@ -61,7 +62,7 @@ func (p *proc) findsOwnCluster() bool {
 	w.counts["stale addresses of joiners"]++
 	stale := pick(w.rng, "a:1", "z:1")
 	seeds[stale] = adminapi.CensusAnswer{UUID: other, Members: map[wire.NodeID]string{w.anyProc().id: stale}}
-	uuid, err := seeds.Choose(wire.Member{Node: p.id, Addr: p.addr})
+	uuid, err := seeds.Choose(context.Background(), wire.Member{Node: p.id, Addr: p.addr}, nil, nil)
 	if uuid == other {
 		w.fail("UUID", p.id, 0, "joins another cluster, although its own answers")
 	}

@@ -25,7 +25,13 @@ type CensusAnswer struct {
 	Members map[wire.NodeID]string
 	Leads   bool
 	Target  bool // the user has named the node's address
+
+	// Only Seeds uses these fields.
+	ReadReplicas map[wire.NodeID]string
+	OtherID      bool // the node has refused the connection, because it has another cluster ID
 }
+
+func (a CensusAnswer) answered() bool { return a.Node != 0 || a.UUID != "" || a.OtherID }
 
 // Excludes reports whether a has a cluster UUID, and other is not in that cluster. A node without a UUID may be in
 // a different cluster that has just been bootstrapped.

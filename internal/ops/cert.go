@@ -29,7 +29,7 @@ paxbench:node:3 for node 3, and paxbench:client:read, paxbench:client:write or p
 An authority with name constraints needs the form with a host, such as paxbench://corp.example/node/3.
 Anyone who can read ca.key can impersonate any node or client, so do not store it on the nodes.`,
 		Example: `  paxbench cert --dir certs --nodes 3
-  paxbench serve --tls certs/node-1 --node 1 --cluster-id 7 --data-dir data --start auto \
+  paxbench serve --tls certs/node-1 --node 1 --cluster-id 7 --data-dir data \
     --peers 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001
   paxbench members --tls certs/client-admin --targets 10.0.0.1:7001 --cluster-id 7`,
 		Args: cli.NoArgs,

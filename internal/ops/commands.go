@@ -12,6 +12,6 @@ type app struct{ *cli.App }
 // Commands returns the commands, with the most important first.
 func Commands(shared *cli.App) []*cobra.Command {
 	a := &app{shared}
-	return []*cobra.Command{newServe(a), newKV(shared), newStatus(a), newMembers(a), newTransfer(a), newSubscribe(a),
+	return []*cobra.Command{newServe(a), newInit(a), newKV(shared), newStatus(a), newMembers(a), newTransfer(a), newSubscribe(a),
 		newCert(a), newBackup(a), newRestore(a), newRefound(a), newWAL(a)}
 }

@@ -41,7 +41,7 @@ node while the cluster is running. A change is done once it is in effect and a q
 everything that was chosen before it.
 
   add      A node that is started with 'paxbench serve --join-via' adds itself, and does not need this command.
-           Otherwise start it with 'paxbench serve --join --start auto', an empty data directory, and an ID that was
+           Otherwise start it with 'paxbench serve --join', an empty data directory, and an ID that was
            never used before. Then add it with the address at which members and clients reach it. It copies the log,
            and votes once it has caught up and every running voter reaches it. It is refused if its settings, such as
            --groups, differ from the cluster's. With --replica it becomes a read replica, which follows the log and

@@ -43,8 +43,8 @@ cluster. The new cluster contains every value that those directories have learne
 cluster: it rejects the old cluster's nodes, and the old cluster's clients get an error. Add more nodes with 'paxbench
 members add'.
 
-  with --copy     For staging, or to restore copied directories. The old cluster may keep running and is not
-                  contacted.
+  with --copy     For staging. The old cluster may keep running and is not contacted, so the new one needs a
+                  --cluster-id of its own.
   without --copy  For when a majority of the members is permanently lost. Give the directories of all surviving
                   members. refound refuses if a majority still answers; in that case use 'serve --rejoin' or 'members
                   add'.
@@ -52,7 +52,7 @@ members add'.
 The nodes that own the directories must be stopped. refound only reads their data, and leaves out a damaged store if
 the other directories have the state. It prints what may be missing, and asks for confirmation before it writes the new
 directory. If it is interrupted, run it again.`,
-		Example: `  paxbench refound --copy --from backup/node1 --to staging/1
+		Example: `  paxbench refound --copy --cluster-id 8 --from backup/node1 --to staging/1
   paxbench refound --from data/2 --to data/new \
     --peers 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001
   paxbench serve --node 2 --cluster-id 7 --peers 2=10.0.0.2:7001 --data-dir data/new \
@@ -68,7 +68,7 @@ directory. If it is interrupted, run it again.`,
 			Usage: "data directory for the new node; must be empty or not exist"},
 		{Name: "node", Value: (*uint32)(&c.Node), Usage: "ID of the new node (default: the ID in the first directory)"},
 		{Name: "cluster-id", Value: setting.Parsed((*uint64)(&c.Cluster), cli.ParseClusterID), Kind: "id",
-			Usage: "ID of the new cluster (default: the old cluster's ID)"},
+			Usage: "ID of the new cluster (default: the old cluster's ID, which --copy refuses)"},
 		{Name: "peers", Value: setting.Parsed(&c.peers, admin.ParsePeers), Kind: "peers", List: true,
 			Usage: "addresses of old members that the directories lack; same format as serve --peers"},
 		{Name: "copy", Value: &c.copied,
@@ -97,6 +97,10 @@ func (a *app) refound(ctx context.Context, c *refoundConfig) error {
 		return waltool.Explain(err)
 	}
 	defer p.Close()
+	if c.copied && p.Cluster == p.OldCluster() {
+		return cli.Usagef("--copy needs a --cluster-id other than %d, or nodes and clients could take one cluster for the "+
+			"other. If the old cluster is gone for good, leave out --copy", p.OldCluster())
+	}
 	if !c.copied {
 		if err := members.CheckMajorityLost(ctx, p, c.peers); errors.As(err, new(members.UncheckedError)) {
 			return cli.Exit(cli.ExitUsage, err)

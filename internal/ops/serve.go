@@ -68,16 +68,15 @@ func newServe(a *app) *cobra.Command {
 is listening, and logs to standard error. SIGHUP does not stop the node: it reloads the files of --tls and logs the
 result. The node also checks those files once a second.
 
-FIRST START. --bootstrap initializes an empty data directory. Omit it on later starts: a node that has lost its
-directory has lost its votes, and must not start as if it were new. If the first start is interrupted, run the same
-command again.
+EVERY START. Use the same command each time. A node that has data continues with it. A node with an empty directory
+recovers from its peers, as with --rejoin. So does a node with a corrupt log, if enough intact peers answer. If there is no
+cluster yet, the node waits, and is not ready: start all nodes in --peers, and run 'paxbench init' once. Remove --rejoin
+and --accept-torn-tail once the node has started.
 
-UNDER A SUPERVISOR. --start auto lets you use the same command for every start. A node that has data continues with
-it. A node with an empty directory bootstraps if all members are new, so start them together; otherwise it recovers as
-with --rejoin. So does a node with a corrupt log, if enough intact peers answer. A single-node cluster has no peers to ask,
-so it uses --start alone, which always bootstraps an empty directory. Once that cluster has other nodes, add
---join-via with the addresses of all voters. --rejoin and --accept-torn-tail work with --start auto. Remove them once
-the node has started.
+FOR TRIALS AND TESTS. These flags create a cluster without 'paxbench init', also after all nodes have lost their
+directories. --start auto does so whenever all members are empty, and --start alone whenever the only member is. Once
+that cluster has other nodes, add --join-via with the addresses of all voters. --bootstrap needs only a majority of empty
+members, and is for the first start only. If that start is interrupted, run the same command again.
 
 TORN LOG. If the last write in the log is incomplete, the node may have lost a vote, so it starts in recovery (status
 shows it as "suspect"). It serves chosen values, but only votes again once it has heard from a majority of the cluster,
@@ -91,22 +90,22 @@ Recover one node at a time. These are the common remedies:
 ` + remedy.Help() + `
 ADDING A NODE. Give a new node an ID that the cluster has never used, its own address in --listen, and any member's
 address in --join-via. It takes the settings that it was not given from the cluster, and asks to be added. It votes once
-it has caught up and every running voter reaches it. With --join --start auto instead, the node waits for 'paxbench
+it has caught up and every running voter reaches it. With --join instead, the node waits for 'paxbench
 members add'. Where nodes can join, any member can keep --join-via for all starts, also after a lost disk or a restore.
 List all nodes there, and give the first one --start alone too: it then bootstraps only if all the others answer that
 they are empty.
 
 MOVING A NODE. If a node comes back at a new address, update its own entry in --peers, and inform the others with
 'paxbench members move'.`,
-		Example: `  paxbench serve --node 1 --cluster-id 7 --data-dir data/1 --bootstrap \
+		Example: `  paxbench serve --node 1 --cluster-id 7 --data-dir data/1 \
     --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
-  paxbench serve --node 1 --cluster-id 7 --data-dir /var/lib/paxbench --start auto \
+  paxbench serve --node 1 --cluster-id 7 --data-dir /var/lib/paxbench \
     --tls certs/node-1 --peers 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001
   paxbench serve --node 4 --cluster-id 7 --data-dir data/4 --listen 127.0.0.1:7004 \
     --join-via 127.0.0.1:7001`,
 		Args: cli.NoArgs,
 	}
-	cli.Common(cmd, "node cluster-id peers data-dir start bootstrap join-via listen tls http config")
+	cli.Common(cmd, "node cluster-id peers data-dir join-via listen tls http config")
 	fs := cmd.Flags()
 	cli.Add(fs, setting.In("Node", setting.Table{
 		{Name: "node", Value: (*uint32)(&c.Node), Usage: "ID of this node, starting at 1"},
@@ -134,15 +133,15 @@ MOVING A NODE. If a node comes back at a new address, update its own entry in --
 			Usage: "warn if this node is short of memory or disk space, but tell the cluster that it has room; it may run out"},
 	}), setting.In("Starting and recovery", setting.Table{
 		{Name: "start", Value: &c.start, Choices: []string{startAuto, startAlone},
-			Usage: "detect a first start, instead of using --bootstrap; auto bootstraps an empty directory if all " +
-				"members are new, and alone is for a single-node cluster"},
-		{Name: "bootstrap", Value: &c.Bootstrap, Usage: "initialize an empty data directory (first start only)"},
+			Usage: "for trials and tests: create a cluster without 'paxbench init'; auto does so whenever all " +
+				"members are empty, and alone is for a single-node cluster"},
+		{Name: "bootstrap", Value: &c.Bootstrap, Usage: "for trials and tests: create a cluster with a majority of empty members (first start only)"},
 		{Name: "join", Value: &c.Join,
 			Usage: "wait until 'paxbench members add' makes this node a member or a read replica; required on every " +
 				"start if --peers lists other nodes"},
 		{Name: "join-via", Value: setting.Parsed(&c.JoinVia, cli.ParseTargets), Kind: "addresses", List: true,
-			Usage: "ask the cluster at these addresses to add this node; one member is enough. Implies --start auto, " +
-				"and takes settings that are not given from the cluster"},
+			Usage: "ask the cluster at these addresses to add this node; one member is enough. The node " +
+				"takes settings that are not given from the cluster"},
 		{Name: "join-as-replica", Value: &c.JoinAsReplica,
 			Usage: "with --join-via, become a read replica instead of a voter"},
 		{Name: "rejoin", Value: &c.Rejoin,
@@ -221,7 +220,7 @@ func (c *serveConfig) check() error {
 	case c.JoinAsReplica && len(c.JoinVia) == 0 && !engine.HasJoined(c.Dir):
 		return cli.Usagef("--join-as-replica needs --join-via: the address of any member")
 	case c.start == startAlone && c.Join && (len(c.JoinVia) == 0 || c.JoinAsReplica):
-		return cli.Usagef("--start alone is for a single-node cluster, but this node joins one: use --start auto")
+		return cli.Usagef("--start alone is for a single-node cluster, but this node joins one: leave it out")
 	case len(c.Peers) == 0:
 		return cli.Usagef("serve needs --peers: all nodes as 1=host:port,2=host:port,...")
 	case c.Peers[c.Node] == "":
@@ -291,9 +290,6 @@ func (c *serveConfig) checkSettings() error {
 // completeJoin sets the flags that a joining node may leave out, so that the checks and the remedies see them.
 func (c *serveConfig) completeJoin() {
 	c.Join = c.Join || len(c.JoinVia) > 0 || len(c.Peers) <= 1 && !c.Bootstrap && engine.HasJoined(c.Dir)
-	if len(c.JoinVia) > 0 && c.start == "" && !c.Bootstrap {
-		c.start = startAuto
-	}
 	if c.Join && len(c.Peers) == 0 && c.Listen != "" {
 		c.Peers = map[wire.NodeID]string{c.Node: c.Listen}
 	}

@@ -36,17 +36,20 @@ const (
 	SecondCluster  // the node has bootstrapped a cluster of its own; the file Case.Path says so
 
 	// The node runs.
-	Recovering       // it does not vote, because of Case.Verdict
-	Stuck            // the same, and too many of its peers have lost votes too
-	WrongData        // its state, its cluster UUID or its fixed settings differ from its cluster's
-	OldBuild         // its build does not support the levels that its cluster has reached
-	AwaitsWitnesses  // its directory is a copy, which too few peers have confirmed; the file Case.Path says so
-	AwaitsSpace      // it cannot record its start
-	AwaitsInvitation // it is empty, and has not been added
-	AwaitsMembers    // it is empty, and initial members have yet to say whether they have data
-	AwaitsQuorum     // it is empty, its cluster has data, and too few peers have answered
-	AwaitsRestored   // it was restored from a backup, and other initial members have yet to answer
-	Repaired         // it has repaired its data, and left the files Case.Path
+	Recovering          // it does not vote, because of Case.Verdict
+	Stuck               // the same, and too many of its peers have lost votes too
+	WrongData           // its state, its cluster UUID or its fixed settings differ from its cluster's
+	OldBuild            // its build does not support the levels that its cluster has reached
+	AwaitsWitnesses     // its directory is a copy, which too few peers have confirmed; the file Case.Path says so
+	AwaitsSpace         // it cannot record its start
+	AwaitsInvitation    // it is empty, and has not been added
+	AwaitsMembers       // it is empty, and initial members have yet to say whether they have data
+	AwaitsInit          // all initial members are empty, and none was asked to create the cluster
+	AwaitsInitOrMembers // the same, but some have yet to answer
+	AwaitsOwnCluster    // it is empty and knows no peer, but a cluster expects a member at its address
+	AwaitsQuorum        // it is empty, its cluster has data, and too few peers have answered
+	AwaitsRestored      // it was restored from a backup, and other initial members have yet to answer
+	Repaired            // it has repaired its data, and left the files Case.Path
 
 	// The node does not run.
 	Down        // it does not answer, for an unknown reason

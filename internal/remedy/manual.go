@@ -48,7 +48,7 @@ func rareRows() []row {
 		usual("The log of a read replica is lost", LogGone).with(func(c *Case) { c.ReadReplica = true }),
 		usual("The log of a removed node is lost", LogGone).with(func(c *Case) { c.Removed = true }),
 		usual("A snapshot that the log needs is lost", SnapshotGone),
-		usual("The same, and the node refuses to start with --start auto", SnapshotGone).
+		usual("The same, and the node refuses to start without a flag", SnapshotGone).
 			with(func(c *Case) { c.Unattended = true }),
 		usual("The log has diverged", Diverged),
 		usual("The file standing is damaged", StandingBad),

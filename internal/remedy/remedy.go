@@ -83,6 +83,12 @@ func (c Case) steps() []Step {
 		return []Step{{NeverRan, Add}, {Otherwise, Wait}}
 	case AwaitsMembers:
 		return either(Wait)
+	case AwaitsInit:
+		return []Step{{NewCluster, Init}, {WrongDirectory, UseOriginal}, {Otherwise, RestoreBackup}}
+	case AwaitsInitOrMembers:
+		return []Step{{Always, Wait}, {NewCluster, Init}}
+	case AwaitsOwnCluster:
+		return []Step{{WrongDirectory, UseOriginal}, {Otherwise, JoinAgain}}
 	case AwaitsQuorum:
 		return []Step{{Always, Wait}, {WrongDirectory, UseOriginal}, {RestoredWithout, JoinAsNew}, {MajorityLost, Refound}}
 	case AwaitsRestored:

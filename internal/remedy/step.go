@@ -11,6 +11,7 @@ type Condition int
 
 const (
 	Always          Condition = iota
+	NewCluster                // the cluster has never existed
 	NeverRan                  // the node has never run
 	RanBefore                 // the node has run, so its data is gone
 	PowerLoss                 // the only damage is a last write that a power loss has torn
@@ -62,7 +63,7 @@ const (
 	Rejoin           // start once with Rejoin
 	DiscardAndRejoin // move the directory away, and start once with Rejoin
 	ResetAndRejoin   // remove the file "standing", and start once with Rejoin
-	StartEmpty       // move the directory away, and start with Unattended
+	StartEmpty       // move the directory away, and start without a flag
 	JoinAgain        // move the directory away, and start with Join and the current members
 	JoinAsNew        // move the directory away, and start like a new node with the same ID
 	Replace          // remove the node, and add one with a new ID
@@ -71,6 +72,7 @@ const (
 	Review           // find the cause of a repair, and delete the files that it has left
 
 	// These actions may lose acknowledged writes, unless the step's condition rules that out.
+	Init           // create the cluster
 	Bootstrap      // start as a new node
 	AcceptTornTail // start once with AcceptTornTail
 	GiveUpWrite    // the same, to stop waiting for the voters that may hold a discarded write

@@ -48,6 +48,7 @@ func (r Remedy) Brief() (lines []string) {
 }
 
 var conditionTexts = [conditions]string{
+	NewCluster:      "if the cluster is new, ",
 	NeverRan:        "if this node has never run, ",
 	RanBefore:       "if it has run before, its data is gone, and it must not start as a new node: ",
 	PowerLoss:       "if the only damage is a last write that a power loss has torn, that write was never acknowledged: ",
@@ -99,11 +100,11 @@ var actionTexts = [actions]string{
 	Rejoin:           rejoinText,
 	DiscardAndRejoin: "move its data directory away and start it once with --rejoin",
 	ResetAndRejoin:   "remove the file, and " + rejoinText,
-	StartEmpty:       "stop it, move its data directory aside, and start it with --start auto while the others are running",
+	StartEmpty:       "stop it, move its data directory aside, and start it again while the others are running",
 	JoinAgain: "move the directory away, and from now on start it with --join-via and the members' addresses, " +
-		"or add them to --peers and use --join --start auto",
+		"or add them to --peers and use --join",
 	JoinAsNew: "move the directory away and start the node like a new one, with --join-via and --join-as-replica, or " +
-		"with --join --start auto: a read replica has no votes to lose",
+		"with --join: a read replica has no votes to lose",
 	Replace: "while a majority of all nodes is running, remove it ('paxbench members remove {node}') and add a new node " +
 		"with an empty directory and an ID that was never used",
 	RemoveStanding: "remove the file: the node is the only member of its cluster",
@@ -111,6 +112,7 @@ var actionTexts = [actions]string{
 	Review: "find the cause in its output, and check its disk. Once status exits with 0, delete {path} on that node. After a " +
 		"divergence, keep a copy, because the files may hold writes that the others lack",
 
+	Init:           "create it with 'paxbench init' (Node.Bootstrap)",
 	Bootstrap:      "start it with --start auto each time, or once with --bootstrap",
 	AcceptTornTail: "start once with --accept-torn-tail",
 	GiveUpWrite: "restart this node once with 'paxbench serve --accept-torn-tail' and its usual flags, and then remove " +
@@ -129,7 +131,7 @@ var specificTexts = map[Cause]map[Action]string{
 	OtherNode: {
 		FixFlags: "check --node, --cluster-id, --peers, --mode, --quorum, --auxiliary, --join and --data-dir; --peers " +
 			"must keep the IDs from this node's first start, even after the members have changed",
-		StartEmpty: "move the directory away, keep it, and start the node with --start auto",
+		StartEmpty: "move the directory away, keep it, and start the node on an empty one",
 	},
 	OtherGroups: {FixFlags: "start it with --groups {groups}; to change the number, bootstrap a new cluster and copy the " +
 		"data into it"},
@@ -166,9 +168,9 @@ var specificTexts = map[Cause]map[Action]string{
 	AwaitsMembers: {Wait: actionTexts[Wait] + "; if the members have changed since bootstrap, start the current ones"},
 	AwaitsQuorum:  {JoinAsNew: "start a node with --join-via on an empty directory"},
 	Down: {
-		Rejoin: "start it with --start auto, or once with --rejoin, while the others are running",
+		Rejoin: "start it on an empty one while the others are running",
 		JoinAsNew: "start this read replica like a new one, with --join-via and --join-as-replica, or " +
-			"with --join --start auto",
+			"with --join",
 	},
 	StoreFailed: {Start: "start the node again: it checks its store, and rebuilds it or prints the remedy"},
 	Unfinished: {Start: "start the node as it is. Unless it had stopped cleanly or runs with --strict-torn-tail, it " +

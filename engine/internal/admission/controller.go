@@ -98,6 +98,8 @@ type Config struct {
 	Node                        wire.NodeID
 	Nodes                       []wire.NodeID // the configured members
 	Join, Bootstrap, Unattended bool
+	AwaitsInit                  bool // no start flag was given; Unattended is then set too
+	Requested                   bool // a start flag asks for a cluster to be created
 	AcceptTornTail              bool // see engine.Config
 	StartsAlone                 bool // the node bootstraps a single-node cluster whenever its directory is empty
 	AutoBootstrap               bool // the serve command has decided on this bootstrap, which then counts as unattended
@@ -175,9 +177,13 @@ func Open(c Config, host Host) (*Controller, error) {
 		Member: a.isMember, StartRecovery: a.StartRecovery, Cluster: a,
 		CannotRecover: c.CannotRecover,
 	}
+	// A restore asks for a new cluster too, which may have to start without some of its members.
+	restored := c.Descriptor != nil && c.Descriptor.Stored.Restored
+	ic.Gated = c.AwaitsInit && !restored
+	ic.Requested = c.Requested
 	if c.Join { // A joining node always has a peer, even if its settings list none.
 		ic.RecoveryQuorum = max(ic.RecoveryQuorum, 1)
-	} else if c.Unattended {
+	} else if c.Unattended && !(c.AwaitsInit && restored) {
 		ic.InitialMembers = c.Nodes
 	}
 	var err error

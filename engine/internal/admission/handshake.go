@@ -113,3 +113,12 @@ func (a *Controller) Refounded(uuid uint64) error {
 
 // AwaitsClearance reports whether this node is empty, and does not admit the peers with data yet.
 func (a *Controller) AwaitsClearance() bool { return a.registry != nil && a.registry.AwaitsClearance() }
+
+// AwaitsInit reports whether this node has found no cluster, and waits for a request to create one.
+func (a *Controller) AwaitsInit() bool { return a.registry != nil && a.registry.AwaitsInit() }
+
+// RequestBootstrap asks for the cluster to be created, until the caller withdraws the request. It needs a handshake.
+func (a *Controller) RequestBootstrap() (withdraw func()) {
+	defer a.schedule.notify()
+	return a.registry.RequestBootstrap()
+}

@@ -188,6 +188,6 @@ const noMajority = "group %d refuses reads, writes and backups, because no major
 	"slot %d. Start the voters that are down. If that does not help: (1) run the same deterministic build on all nodes, and " +
 	"decide which node's state is right; (2) make that node the leader of every group that 'paxbench status' shows to differ, " +
 	"with 'paxbench transfer --to NODE --group GROUP'; (3) stop one node that differs from it or cannot catch up, move its data " +
-	"directory aside, and start it with --start auto (Config.Unattended); (4) once that node votes again, repeat this for the " +
+	"directory aside, and start it again; (4) once that node votes again, repeat this for the " +
 	"next. The state machine must take snapshots. Outside mode multi, stop all nodes instead, and run 'paxbench refound " +
 	"--from DIR --to NEWDIR' with the right node's directory"

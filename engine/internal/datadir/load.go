@@ -57,6 +57,7 @@ type Loader struct {
 	AcceptTornTail, StrictTornTail bool
 	NewStateMachine                func(wire.GroupID) api.StateMachine
 	RebuildStore                   bool
+	AwaitsInit                     bool // no start flag was given, so a single node may wait on an empty directory
 	JoinVia                        []string
 	PeerAddrs                      map[wire.NodeID]string
 	TLS                            *tls.Config

@@ -9,8 +9,8 @@ import (
 	"github.com/paxbench/paxbench/internal/remedy"
 )
 
-// With Config.Unattended, the contents of the data directory decide how the node starts, instead of Bootstrap and
-// Rejoin:
+// Unless Config.Bootstrap or Config.Rejoin says otherwise, the contents of the data directory decide how a node with the
+// TCP transport starts:
 //
 //	a log                        normal restart, with the usual checks
 //	nothing                      new or wiped; package identity finds out which before any frame is accepted
@@ -44,7 +44,7 @@ func (l *Loader) chooseStart() (*wal.Log, error) {
 	if !l.Unattended {
 		return l.openAs(l.Bootstrap, l.Rejoin)
 	}
-	alone := l.Bootstrap
+	alone := l.Bootstrap || l.AwaitsInit
 	log, err := l.openAs(false, false)
 	if !errors.Is(err, wal.ErrNotBootstrapped) {
 		return log, err

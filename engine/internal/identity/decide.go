@@ -105,6 +105,9 @@ func (d *decision) checkPeer(peer wire.NodeID, s transport.Standing) error {
 	if d.confirmCopy(); d.uncounted || d.unjudged && d.v.knows {
 		return ErrWait
 	}
+	if d.awaitsInit() {
+		return ErrWait
+	}
 	if d.unverified() {
 		if len(d.missing()) > 0 {
 			return ErrWait

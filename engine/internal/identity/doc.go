@@ -47,6 +47,8 @@
 // data. It has lost its data if a peer remembers it on a different directory or has a confirmed UUID, and it then
 // enters recovery.
 //
+// Empty nodes do all this only once one of them is asked to create the cluster (bootstrap.go).
+//
 // The exception is a cluster that is deliberately bootstrapped again while one old node is overlooked. The empty nodes
 // form the new cluster among themselves, even though the old node remembers them. The old node is kept out by check 3
 // at first, and by check 1 once there is a UUID.

@@ -46,6 +46,10 @@ type Config struct {
 	// cluster if any of them has data.
 	InitialMembers []wire.NodeID
 
+	// Gated means that the node creates no cluster until it or another initial member is asked to. Requested means that
+	// its settings ask for that throughout this run.
+	Gated, Requested bool
+
 	// Member reports whether a node is currently a voting member.
 	Member func(wire.NodeID) bool
 	// StartRecovery is called when this node may have lost votes. The node must have stopped voting by the time it
@@ -67,6 +71,7 @@ type Registry struct {
 	changing     map[wire.NodeID]bool // whether each peer's last accepted identity is expected to change
 	invited      atomic.Bool          // caches that this node needs no invitation to join, or already has one
 	verified     atomic.Bool          // Unverified has been false
+	pastInit     atomic.Bool          // AwaitsInit can never be true again
 	newlyInvited atomic.Bool          // see NewlyInvited
 
 	learned  record // the UUID and its confirmation as read from the log, until they are saved
@@ -87,6 +92,10 @@ func Open(c Config, runID uint64, fresh bool) (*Registry, error) {
 			initialMembers: c.InitialMembers, runID: runID, empty: true, heard: map[wire.NodeID]transport.Standing{}},
 		refused: map[wire.NodeID]bool{}, again: map[wire.NodeID]bool{}, changing: map[wire.NodeID]bool{},
 		hold: hold{seen: map[wire.NodeID]bool{}},
+	}
+	b.gated = c.Gated
+	if c.Requested {
+		b.requests = 1
 	}
 	var err error
 	if b.own, err = read(c.FS, c.File); err != nil {

@@ -16,6 +16,9 @@ type state struct {
 	recoveryQuorum int
 	initialMembers []wire.NodeID
 
+	gated    bool // the node creates no cluster unless it or a peer is asked to (see bootstrap.go)
+	requests int  // the number of requests to create the cluster that stand
+
 	own        record
 	details    transport.Details // the descriptor, as peers see it
 	runID      uint64            // ID of this process run
@@ -63,6 +66,7 @@ func (st *state) identity(v view, asker transport.Standing) transport.Standing {
 	set(st.joining, transport.Joining)
 	set(st.own.confirmed, transport.Closed)
 	set(st.empty && st.witness(), transport.Witness)
+	s.Details = s.Details.With(bootstrapKey, yes(st.requestsBootstrap()))
 	if v.running {
 		votes := v.Members.Has(st.node)
 		set(st.uninvited(), flagUninvited)

@@ -30,10 +30,24 @@ func (b *Registry) waits() (string, remedy.Cause) {
 		return "the disk is full, so this node cannot record its start", remedy.AwaitsSpace
 	case b.uninvited():
 		return "this node's data directory is empty: it is waiting to be added", remedy.AwaitsInvitation
+	case b.awaitsInit():
+		return b.waitsForInit()
 	case b.unverified():
 		return b.waitsUnverified()
 	}
 	return "", remedy.Unknown
+}
+
+// waitsForInit is waits for a node that may not create a cluster by itself.
+func (b *Registry) waitsForInit() (string, remedy.Cause) {
+	if b.heardAny(showsCluster) {
+		return "this node's data directory is empty, but a member of an existing cluster has dialed it", remedy.AwaitsOwnCluster
+	}
+	if missing := b.missing(); len(missing) > 0 {
+		return fmt.Sprintf("this node's data directory is empty, and it has found no cluster: it is waiting for nodes %v to "+
+			"report whether they have data", missing), remedy.AwaitsInitOrMembers
+	}
+	return "there is no cluster yet: the data directories of all initial members are empty", remedy.AwaitsInit
 }
 
 // waitsUnverified is waits for a node that has yet to vote. Its directory is empty, or holds a restored backup.

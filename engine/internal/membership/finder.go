@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine/client"
+	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/netutil"
@@ -71,11 +72,12 @@ func (f *finder) chooseCluster(ctx context.Context, quick bool) (err error) {
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			f.askLast(addr)
-			return adminapi.CensusAnswer{}
+			denied, ok := errors.AsType[*transport.DeniedError](err)
+			return adminapi.CensusAnswer{OtherID: ok && denied.Reason == transport.RejectCluster}
 		}
 		return c.welcome
 	})
-	f.uuid, err = f.seeds.Choose(f.c.Self)
+	f.uuid, err = f.seeds.Choose(ctx, f.c.Self, others, f.c.PeerAddrs)
 	return err
 }
 
@@ -200,7 +202,8 @@ func (f *finder) connect(ctx context.Context, addr string) (*conn, error) {
 	if err != nil || f.conns[addr] != nil {
 		node.Close()
 	} else {
-		f.conns[addr] = &conn{node, adminapi.CensusAnswer{Node: welcome.Node, UUID: welcome.Founding, Members: welcome.Members}}
+		f.conns[addr] = &conn{node, adminapi.CensusAnswer{Node: welcome.Node, UUID: welcome.Founding, Members: welcome.Members,
+			ReadReplicas: welcome.ReadReplicas}}
 	}
 	return f.conns[addr], err
 }

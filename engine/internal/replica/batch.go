@@ -103,7 +103,7 @@ func (l *Loop) admit(item batching.Item[api.Completion], arrived int64) {
 		// The log cannot be written, for example because the disk is full, so reject the new block. A leader keeps the
 		// blocks that it has already queued, and steps down if the problem lasts too long.
 		status = refusal
-	case divergence.Waits():
+	case divergence.Waits(), l.leading() && l.cluster.AwaitsInit():
 		status = wire.StatusBusy
 	case divergence.Refuses():
 		item.Frame.Release()

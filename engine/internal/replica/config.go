@@ -87,6 +87,9 @@ type Cluster interface {
 	// AwaitsClearance reports whether the node is empty, and does not admit the peers with data yet. It is called in every
 	// iteration.
 	AwaitsClearance() bool
+	// AwaitsInit reports whether the node waits for its cluster to be created. The core then gets no ticks and no commands,
+	// because in some settings it would vote without any peer.
+	AwaitsInit() bool
 	// NextUUID returns the cluster UUID entry that a leader should propose now. The number is 0 if there is none.
 	NextUUID() (number uint64, step wire.FoundingStep)
 }

@@ -60,6 +60,7 @@ func (stub) Degraded(wire.NodeID) bool                   { return false }
 func (stub) HandedOver(wire.NodeID, string)              {}
 func (stub) Voted()                                      {}
 func (stub) Recovering(bool)                             {}
+func (stub) AwaitsInit() bool                            { return false }
 func (stub) AwaitsClearance() bool                       { return false }
 func (stub) NewlyInvited() bool                          { return false }
 func (stub) NextUUID() (uint64, wire.FoundingStep)       { return 0, 0 }

@@ -102,6 +102,10 @@ func (l *Loop) admitQuery(q *request.Query) {
 		q.Fail(l.requests, l.notLeading())
 		return
 	}
+	if l.leading() && l.cluster.AwaitsInit() { // in the modes without a leader, a read may write to the log
+		q.Fail(l.requests, wire.StatusBusy)
+		return
+	}
 	if l.reads.add(q, l.now) {
 		l.streak.arrived += max(q.Count, 1)
 	}

@@ -69,8 +69,11 @@ func (l *Loop) tick(n int64) {
 	if t.ticks == 0 || l.watch.at != l.now { // two looks at the same instant would always find the same call running
 		l.checkApplier()
 	}
+	held := l.cluster.AwaitsInit()
 	for range n {
-		l.core.Tick()
+		if !held {
+			l.core.Tick()
+		}
 		if l.reloads.tick() {
 			l.controls.ProbeDisk()
 		}

@@ -81,6 +81,8 @@ func (p *Port) admin(g Group, op string, answer func(wire.Status, any), raw func
 		g.Status(func(s any) { answer(wire.StatusOK, s) })
 	case adminapi.Op:
 		p.s.health(answer)
+	case adminapi.BootstrapOp:
+		p.s.bootstrap(answer)
 	case "groups":
 		answer(wire.StatusOK, p.s.host.GroupsStatus())
 	case "metrics", "metrics?reset=1":
@@ -113,7 +115,7 @@ func (p *Port) admin(g Group, op string, answer func(wire.Status, any), raw func
 
 // roleFor returns the role that a client's certificate needs for an administrative operation.
 func roleFor(op string) certs.Role {
-	if name, _ := adminapi.ParseJoiner(op); name != "" {
+	if name, _ := adminapi.ParseJoiner(op); name != "" || op == adminapi.BootstrapOp {
 		return certs.Admin
 	}
 	switch f := strings.Fields(op); {

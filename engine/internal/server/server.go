@@ -42,6 +42,8 @@ type Host interface {
 	Health() *adminapi.Report
 	// Reach dials m. It may block.
 	Reach(m wire.Member) adminapi.Link
+	// Bootstrap is documented at engine.Node. It blocks.
+	Bootstrap(ctx context.Context) error
 	// NoteJoiner records a node that is waiting to be added. If share is set, it tells the peers too.
 	NoteJoiner(j adminapi.Joiner, share bool)
 }
@@ -105,6 +107,7 @@ type Server struct {
 	backupOpens   requestCount // backup requests that are waiting for a slot or a snapshot
 	awaits        requestCount
 	healthReports requestCount // health reports in progress
+	bootstraps    requestCount
 	probes        requestCount
 
 	deliveries, chunks builders // of the responses to subscribers and to backups

@@ -44,8 +44,9 @@ func TestNameWithHungNodeFirst(t *testing.T) {
 		return n
 	}
 	l := testcluster.Listen(t)
-	open(t, engine.Config{Node: 1, Listener: l, Members: map[wire.NodeID]string{1: l.Addr().String()}, Bootstrap: true})
 	_, port, _ := net.SplitHostPort(l.Addr().String())
+	// The member goes by the name too, because a node does not join beside a silent address that is not the cluster's.
+	open(t, engine.Config{Node: 1, Listener: l, Members: map[wire.NodeID]string{1: "all.test:" + port}, Bootstrap: true})
 	hung, err := net.Listen("tcp", "127.0.0.2:"+port)
 	if err != nil {
 		t.Fatal(err)
@@ -55,7 +56,8 @@ func TestNameWithHungNodeFirst(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 
-	joiner := open(t, engine.Config{Node: 2, Listener: testcluster.Listen(t), JoinVia: name})
+	joiner := open(t, engine.Config{Node: 2, Listener: testcluster.Listen(t), JoinVia: name,
+		PeerAddrs: map[wire.NodeID]string{1: l.Addr().String()}})
 	c, err := client.Dial(ctx, client.Config{Cluster: 7, Addrs: name})
 	if err != nil {
 		t.Fatal(err)

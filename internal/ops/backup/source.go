@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/wire"
@@ -20,6 +21,10 @@ func dial(ctx context.Context, nodes admin.Nodes) (admin.Conns, error) {
 	s, err := (&admin.Surveyor{Nodes: nodes}).Survey(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if s.Conns.AwaitInit() {
+		s.Conns.Close()
+		return nil, fmt.Errorf("there is nothing to back up: on every node that answers, %s", adminapi.NoCluster)
 	}
 	slices.SortFunc(s.Conns, func(a, b *admin.Conn) int { return cmp.Compare(a.Addr, b.Addr) })
 	return s.Conns.Where(func(c *admin.Conn) bool { return c.Err == nil }), nil

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -20,6 +21,7 @@ import (
 	"github.com/paxbench/paxbench/engine"
 	"github.com/paxbench/paxbench/engine/kv/kvclient"
 	"github.com/paxbench/paxbench/engine/transport/certs"
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/internal/aligned"
 	"github.com/paxbench/paxbench/internal/await"
 	"github.com/paxbench/paxbench/internal/hidden"
@@ -85,6 +87,8 @@ type Handler struct {
 	writing aligned.Int64 // bytes of the writes that wait for the cluster
 	metrics
 
+	created atomic.Bool // see checkCreated
+
 	watches    atomic.Int32
 	watching   context.Context // ends with EndWatches
 	endWatches context.CancelFunc
@@ -115,7 +119,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, raw *http.Request) {
 	}
 	err := r.parse(w)
 	if err == nil {
-		err = cmp.Or(h.checkHost(raw), h.checkMember(r))
+		err = cmp.Or(h.checkHost(raw), h.checkMember(r), h.checkCreated())
 	}
 	if err == nil {
 		err = h.serve(w, r)
@@ -126,6 +130,21 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, raw *http.Request) {
 	if r.op != nil && r.op.run != nil {
 		h.requests.WithLabelValues(r.op.name).Observe(time.Since(began).Seconds())
 	}
+}
+
+// checkCreated refuses all requests while the node waits for its cluster to be created.
+func (h *Handler) checkCreated() error {
+	if h.created.Load() {
+		return nil
+	}
+	err := h.node.Ready()
+	if errors.As(err, new(adminapi.NoClusterError)) {
+		return refuse(http.StatusServiceUnavailable, "unavailable", "not executed: "+err.Error())
+	}
+	if err == nil || h.node.ClusterUUID() != "" {
+		h.created.Store(true)
+	}
+	return nil
 }
 
 func (h *Handler) refuse(w http.ResponseWriter, r *request, refused *refusal) {

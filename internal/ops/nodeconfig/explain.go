@@ -12,6 +12,7 @@ func Explain(err error, c NodeConfig) error {
 	var config engine.Config
 	_ = c.Settings.protocol(&config) // invalid settings leave the defaults
 	core := paxos.Config{Mode: config.Mode, Learn: config.Learn, Auxiliary: config.Auxiliary}
-	return offline.Explain(err, remedy.Flags{Dir: c.Dir, Peers: len(c.Peers), Unattended: c.Unattended && !c.Rejoin,
+	unattended := (c.Unattended || !c.Bootstrap) && !c.Rejoin
+	return offline.Explain(err, remedy.Flags{Dir: c.Dir, Peers: len(c.Peers), Unattended: unattended,
 		Join: c.Join, AcceptTornTail: c.AcceptTornTail, FixedMembers: core.Fixed() != ""}, c.Examine)
 }

@@ -10,11 +10,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/paxbench/paxbench/engine/client"
 	"github.com/paxbench/paxbench/engine/transport/certs"
 	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/internal/await"
-	"github.com/paxbench/paxbench/internal/netutil"
 	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/units"
 	"github.com/paxbench/paxbench/wire"
@@ -77,29 +75,10 @@ func (s *Start) ask(ctx context.Context, more ...string) (answer, error) {
 // keepOwnCluster removes the addresses that lead to another cluster than the one that the node will join.
 func (s *Start) keepOwnCluster(ctx context.Context, nodes *admin.Nodes) error {
 	c := &s.given
-	via := netutil.Expand(ctx, c.JoinVia)
-	if len(via) < 2 {
-		return nil
-	}
-	seeds := adminapi.Seeds{}
-	seeds.Ask(ctx, via, true, func(ctx context.Context, addr string) adminapi.CensusAnswer {
-		ctx, cancel := await.WithIdleTimeout(ctx, reportTimeout)
-		defer cancel()
-		node, err := client.NodeConfig{Addr: addr, Cluster: c.Cluster, TLS: nodes.TLS, AsNode: true}.Dial(ctx)
-		if err != nil {
-			return adminapi.CensusAnswer{}
-		}
-		defer node.Close()
-		w, err := node.Welcome(ctx)
-		if err != nil {
-			return adminapi.CensusAnswer{}
-		}
-		return adminapi.CensusAnswer{UUID: w.Founding, Members: w.Members}
-	})
-	uuid, err := seeds.Choose(wire.Member{Node: c.Node, Addr: c.Peers[c.Node]})
-	foreign := func(addr string) bool { return seeds.Foreign(addr, uuid) }
-	if slices.ContainsFunc(via, foreign) {
-		nodes.Addrs = slices.DeleteFunc(via, foreign)
+	own, err := adminapi.OwnAddrs(ctx, adminapi.SeedQuery{Cluster: c.Cluster, Via: c.JoinVia, PeerAddrs: c.PeerAddrs,
+		Self: wire.Member{Node: c.Node, Addr: c.Peers[c.Node]}, TLS: nodes.TLS})
+	if own != nil {
+		nodes.Addrs = own
 	}
 	return err
 }

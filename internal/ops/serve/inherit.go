@@ -183,7 +183,7 @@ func (s *Start) Open(c nodeconfig.NodeConfig, benchmark bool, log *slog.Logger) 
 	provisional := empty && s.obstacle() != nil
 	if s.first || s.waited || provisional {
 		c.Bootstrap = false
-		c.Unattended = true
+		c.Unattended = false
 	}
 	if provisional || s.bootstrap {
 		c.Peers = map[wire.NodeID]string{c.Node: c.Peers[c.Node]}

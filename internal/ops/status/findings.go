@@ -44,6 +44,9 @@ func (s *Status) findings(leaderAnswers bool) (all []Finding) {
 	if s.onlyJoiners() {
 		return slices.Concat([]Finding{s.onlyJoinersFinding()}, s.identityFindings(), s.dialerFindings())
 	}
+	if s.awaitsInit() {
+		return slices.Concat([]Finding{s.initFinding()}, s.identityFindings(), s.dialerFindings(), s.linkFindings())
+	}
 	if s.Leader == 0 {
 		all = append(all, s.leaderless())
 	} else if !leaderAnswers {

@@ -66,7 +66,7 @@ func TestStatusFindings(t *testing.T) {
 			m[0].Status.LastID = 5
 			m[1].Err, m[2].Err = errors.New("no"), errors.New("no")
 		}},
-		"fixed members": {StateAttention, "once with --rejoin", func(m []admin.Replica) { m[0].Status.FixedMembers, m[2].Err = true, errors.New("no") }},
+		"fixed members": {StateAttention, "on an empty one", func(m []admin.Replica) { m[0].Status.FixedMembers, m[2].Err = true, errors.New("no") }},
 		"a large quorum": {StateNoWrites, "2 of 3 members can vote, and 3 are needed", func(m []admin.Replica) {
 			for i := range m {
 				m[i].Status.Role, m[i].Status.Leader, m[i].Status.Needed = "probing", 0, 3

@@ -191,7 +191,7 @@ func TestStatusMayStopOne(t *testing.T) {
 		{3, StateAttention, "node 3 has not learned the latest membership", func(_ members, n nodes, _ *inspection) {
 			n[0].report.Groups[0].Members, n[1].report.Groups[0].Members = 5, 5
 		}},
-		{3, StateAttention, "node 1: stop it, move its data directory aside, and start it with --start auto",
+		{3, StateAttention, "node 1: stop it, move its data directory aside, and start it again",
 			func(_ members, n nodes, _ *inspection) { sample(n[0]).Hash = 2 }},
 		{3, StateAttention, "members remove 2", func(_ members, n nodes, _ *inspection) {
 			sample(n[1]).Hash = 2

@@ -77,7 +77,7 @@ func (s *site) follow(st status) bool {
 			return true
 		}
 	}
-	return s.pending != nil && st.Leader != 0 && s.resume(patient/3)
+	return s.followInit(st) || s.pending != nil && st.Leader != 0 && s.resume(patient/3)
 }
 
 var (
@@ -98,16 +98,13 @@ func (s *site) followFor(n *node, advice string, st status) bool {
 	case strings.Contains(advice, "start the node again"):
 		s.start(n)
 	case strings.Contains(advice, "from now on start it with --join-via"):
+		s.stop(syscall.SIGTERM, n)
 		s.shell("rm -rf %s", n.dir)
 		n.usual = s.joinVia()
 		s.start(n)
 	case rejoin >= 0 && (replace < 0 || rejoin < replace) && !slices.Contains(n.cmd.Args, "--rejoin"):
 		s.stop(syscall.SIGTERM, n)
 		s.start(n, "--rejoin")
-	case isReplica(n) && strings.Contains(advice, "--bootstrap"):
-		s.stop(syscall.SIGTERM, n)
-		s.shell("rm -rf %s", n.dir)
-		s.start(n, "--bootstrap")
 	case replace >= 0 && st.Leader != 0 && (s.pending == nil || s.changes(n)): // replacing n ends a change to it
 		s.note("# following the advice to replace node %d", n.id)
 		s.stop(syscall.SIGTERM, n)
@@ -126,9 +123,6 @@ func (s *site) followFor(n *node, advice string, st status) bool {
 	case moveAside.MatchString(advice):
 		s.stop(syscall.SIGTERM, n)
 		s.shell("rm -rf %s", n.dir)
-		if strings.Contains(advice, "--start auto") && !slices.Contains(n.usual, "--start") {
-			n.usual = append(slices.Clip(n.usual), "--start", "auto")
-		}
 		s.start(n)
 	default:
 		return false

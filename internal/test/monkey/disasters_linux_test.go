@@ -125,7 +125,9 @@ func (s *site) create(n *node, writes []write, args ...string) *process {
 		return p
 	}
 	if !slices.Contains(n.usual, "--start") {
-		if s.start(n); n.running() && len(n.peers) == 1 && !strings.Contains(p.printed(), "MAY BE MISSING") {
+		s.start(n)
+		serves := n.running() && len(n.peers) == 1 && !s.awaitsInit(n)
+		if serves && !strings.Contains(p.printed(), "MAY BE MISSING") {
 			s.visitAll(1, "a node started on the result of a killed command, but", &ledger{writes: writes}, []*node{n})
 		}
 		s.stop(syscall.SIGKILL, n)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -52,9 +51,6 @@ func (s *site) lose() bool {
 	n := s.pick(isVoter)
 	if len(s.mistakes) > 0 || len(n.peers) == 1 || !s.mayDamage() {
 		return false
-	}
-	if !slices.Contains(n.usual, "--start") {
-		n.usual = append(slices.Clip(n.usual), "--start", "auto")
 	}
 	s.halt(n)
 	switch loss := oneOf(s, "wipe", "damage", "copy", "old copy", "old volume"); loss {

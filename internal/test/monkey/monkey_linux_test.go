@@ -39,6 +39,7 @@ var fixedSequences = []string{
 	"three:594,wipe:383,bootstrap:436,wipe:487,wipe:398,bootstrap:628,rot:781,wipe:317,bootstrap:393",
 	"three:274,swap:182,add:520,add:19,outage:181,start:130,start:64,add:24,start:549,lose:888",
 	"three:1,join:1,join:7,wipe:3",
+	"three:2,unmount:1,join:2,unmount:2",
 }
 
 // chosenSequences returns the sequences that the flags ask for. They are named by the numbers from first on.

@@ -44,6 +44,7 @@ type site struct {
 	nodes    []*node  // everything that the operator may start, members or not
 	lastID   int
 	mistakes []*mistake // the operator's mistakes that have not been undone yet
+	isNew    bool       // the operator has started empty nodes, and has yet to see their cluster
 	damaged  bool       // a member has lost data since the cluster was last healthy
 	pending  []string   // a members command that has not yet succeeded
 	refusal  string     // what the pending command last printed

@@ -45,6 +45,7 @@ var actions = []kind{
 	{"refound", 2, (*site).refound},
 	{"bootstrap", 2, (*site).bootstrapAgain},
 	{"wipe", 4, (*site).wipe},
+	{"unmount", 2, (*site).unmount},
 	{"lose", 3, (*site).lose},
 	{"replace", 0, (*site).replace}, // only for TestLossesAtLength
 	{"rot", 4, (*site).damageStore},
@@ -88,15 +89,18 @@ func (s *site) firstStart(n *node) {
 
 func (s *site) setUp(count int) bool {
 	s.pickSettings()
-	nodes := s.initialMembers(count, oneOf(s, []string{"--start", "auto"}, []string{"--start", "auto"}, nil)...)
+	nodes := s.initialMembers(count, oneOf(s, []string{"--start", "auto"}, nil, nil)...)
 	if s.chance(4) {
 		s.setWrongFlag(oneOf(s, nodes...))
 	}
 	for _, n := range nodes {
-		s.firstStart(n)
+		s.start(n)
 	}
 	s.load()
-	if s.heal(); len(s.mistakes) > 0 {
+	s.isNew = true
+	s.heal()
+	s.isNew = false
+	if len(s.mistakes) > 0 {
 		// The wrong flag is still in place, because no advice pointed to it. Check whether it can cause data loss.
 		s.swap()
 	}

@@ -179,7 +179,7 @@ func TestOutvotedNodeDoesNotRepairItself(t *testing.T) {
 	c := newMixedCluster(t, true, resultsOnly, 5, 0, 0)
 	config := *rig.ConfigOf(c.Nodes[1])
 	c.Propose("new")
-	expectDiverged(t, "Wait", c.awaitFailure(1), "--start auto")
+	expectDiverged(t, "Wait", c.awaitFailure(1), "move its data directory aside")
 	c.expectCount("1", 2, 3)
 	config.Listener = nil
 	config.Bootstrap = false
@@ -188,7 +188,7 @@ func TestOutvotedNodeDoesNotRepairItself(t *testing.T) {
 	if err == nil {
 		n.Close()
 	}
-	expectDiverged(t, "Open", err, "--start auto")
+	expectDiverged(t, "Open", err, "move its data directory aside")
 	c.StopAll()
 	dirs := []string{c.DirOf(1), c.DirOf(2)}
 	_, err = engine.PlanRefounding(engine.RefoundConfig{From: dirs})

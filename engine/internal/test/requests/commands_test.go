@@ -303,14 +303,21 @@ func testRefusedDirectories(t *testing.T, store func(*engine.Config)) {
 	}); !errors.As(err, &id) {
 		t.Errorf("another node's: %v", err)
 	}
-	if _, err := tryOpen(c, func(cfg *engine.Config) { store(cfg); cfg.Dir = filepath.Join(c.Dir, "absent") }); !errors.Is(err,
-		wal.ErrNotBootstrapped) {
+	// Over your own transport, a node cannot ask its peers what a missing log means.
+	network := c.Net
+	ownTransport := func(cfg *engine.Config) { cfg.Transport = network.Node(1) }
+	absent := func(cfg *engine.Config) {
+		store(cfg)
+		ownTransport(cfg)
+		cfg.Dir = filepath.Join(c.Dir, "absent")
+	}
+	if _, err := tryOpen(c, absent); !errors.Is(err, wal.ErrNotBootstrapped) {
 		t.Errorf("absent: %v", err)
 	}
 	if err := os.RemoveAll(filepath.Join(c.Dir, "1", "wal")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := tryOpen(c, func(cfg *engine.Config) {}); !errors.Is(err, wal.ErrNotBootstrapped) {
+	if _, err := tryOpen(c, ownTransport); !errors.Is(err, wal.ErrNotBootstrapped) {
 		t.Errorf("wiped: %v", err)
 	}
 	if n := wire.Outstanding(); n != 0 {

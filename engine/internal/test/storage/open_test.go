@@ -91,7 +91,7 @@ func TestUnattended(t *testing.T) {
 // TestPowerLostAtBootstrap simulates a power loss when the first leader has one vote on disk and the other nodes have
 // only promised. The cluster must still come up, although the others see a peer with data and have none themselves.
 func TestPowerLostAtBootstrap(t *testing.T) {
-	c := rig.NewCluster(t, 3, true, nil)
+	c := rig.NewCluster(t, 3, true, func(c *engine.Config) { c.Bootstrap = false }) // the logs stay empty
 	configs := map[wire.NodeID]engine.Config{}
 	for id, n := range c.Nodes {
 		configs[id] = *rig.ConfigOf(n)
@@ -99,10 +99,7 @@ func TestPowerLostAtBootstrap(t *testing.T) {
 	c.Close()
 	first := wire.NewBallot(1, 1)
 	for id, cfg := range configs {
-		if err := os.RemoveAll(cfg.Dir); err != nil {
-			t.Fatal(err)
-		}
-		cfg.Bootstrap = true
+		cfg.Bootstrap = false
 		log, err := wal.Open(rig.Settings(&cfg).WAL())
 		if err != nil {
 			t.Fatal(err)
