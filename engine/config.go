@@ -78,6 +78,10 @@ type Config struct {
 	//
 	// An initial member may set JoinVia too, and leave out the other Members, once its directory has been bootstrapped or
 	// restored. On an empty directory, Open spends up to six seconds on asking the cluster whether the node is one.
+	//
+	// For a trial, every node may list all nodes here, and the first may set Unattended and Bootstrap too. That one creates
+	// the cluster once all the others have answered that they are empty. If it finds no member at first, but one answers
+	// later, it stops, and joins when it is opened again.
 	JoinVia []string
 
 	// JoinAsReplica makes JoinVia add the node as a read replica instead of a voter.
@@ -334,6 +338,7 @@ type Config struct {
 	command
 
 	awaitsInit      bool // no start flag was given, so the node creates no cluster until it is asked to
+	goesFirst       bool // the node creates the cluster once all nodes at JoinVia are empty
 	requestsCluster bool // Bootstrap or Unattended was given
 
 	minElectionTicks int    // lower bound of the adaptive election timeout; 0 disables adaptation

@@ -53,6 +53,9 @@ func (n *Node) startDuties() {
 	if n.c.TLS != nil {
 		run(n.certificate.Run)
 	}
+	if n.c.goesFirst {
+		run(n.createFirst)
+	}
 	if len(n.joiner.Via) > 0 {
 		run(n.joiner.Run)
 	}

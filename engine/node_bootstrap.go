@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/paxbench/paxbench/engine/internal/membership"
 )
 
 // bootstrapPoll is how often Bootstrap looks for the cluster UUID.
@@ -48,4 +50,34 @@ func (n *Node) Bootstrap(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// createFirst creates the cluster once all nodes at Config.JoinVia are empty, or stops the node if it must join one instead.
+func (n *Node) createFirst() {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go func() { // Node.Bootstrap or "paxbench init" may come first
+		poll := time.NewTicker(bootstrapPoll)
+		defer poll.Stop()
+		for range poll.C {
+			if ctx.Err() != nil || n.down() || n.ClusterUUID() != "" {
+				cancel()
+				return
+			}
+		}
+	}()
+	c := n.c.joinConfig()
+	c.Listen = n.Addr().String()
+	logged := ""
+	err := membership.AwaitAllEmpty(ctx, c, func(why error) {
+		if why.Error() != logged {
+			logged = why.Error()
+			n.log.Warn("this node creates a cluster once every node at JoinVia has answered that it is empty", "err", why)
+		}
+	})
+	if err == nil {
+		_ = n.Bootstrap(ctx) // it fails only if the node stops, which Err reports
+	} else if errors.Is(err, membership.ErrClusterFound) && n.ClusterUUID() == "" {
+		n.fail(fmt.Errorf("engine: %w", err))
+	}
 }

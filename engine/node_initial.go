@@ -20,7 +20,7 @@ func init() {
 }
 
 // detectInitialMember clears Join and sets Members if a node with JoinVia is an initial member. It never makes the node
-// bootstrap by itself: an empty one waits for all other initial members.
+// bootstrap by itself: an empty one waits for all other initial members, or for all nodes at JoinVia.
 func (c *Config) detectInitialMember() error {
 	if len(c.JoinVia) == 0 || c.validateJoin() != nil {
 		return nil
@@ -40,6 +40,10 @@ func (c *Config) detectInitialMember() error {
 		if v.Members != nil {
 			return nil
 		}
+		if c.mayGoFirst(logged, hasLog) {
+			c.goFirst()
+			return nil
+		}
 	}
 	if !hasLog {
 		return c.detectWithoutLog()
@@ -49,6 +53,27 @@ func (c *Config) detectInitialMember() error {
 	}
 	c.becomeInitial(logged.Members)
 	return c.findAddrs()
+}
+
+// mayGoFirst reports whether a node that no member answers is meant to create the cluster, and has never belonged to one.
+func (c *Config) mayGoFirst(logged datadir.Settings, hasLog bool) bool {
+	if !c.Unattended || !c.Bootstrap || c.JoinAsReplica {
+		return false
+	}
+	hadPeers := hasLog && !logged.Join && len(logged.Members) > 1
+	return !hadPeers && !c.settings().Used()
+}
+
+// goFirst makes the node the only initial member of a cluster that Node.createFirst has yet to ask for.
+func (c *Config) goFirst() {
+	c.Members = map[wire.NodeID]string{c.Node: c.Members[c.Node]}
+	c.Join = false
+	c.Bootstrap = false
+	c.Unattended = false
+	c.completeStart()
+	c.goesFirst = true
+	c.fromCommand().AutoBootstrap = true
+	c.fromCommand().Start.AloneVia = c.JoinVia
 }
 
 // detectWithoutLog is detectInitialMember for a node that has no log, and that no member answers. An initial member must not

@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/engine"
+	"github.com/paxbench/paxbench/engine/internal/test/fake"
 	"github.com/paxbench/paxbench/engine/internal/test/rig"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/netutil"
 	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -68,5 +70,66 @@ func TestBootstrap(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestFirstNodeWithJoinVia checks that nodes which all have JoinVia form a cluster, and that the first creates no second one
+// after it has lost its directory.
+func TestFirstNodeWithJoinVia(t *testing.T) {
+	var via, dirs []string
+	for range 3 {
+		port, err := netutil.ReservePort()
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(port.Release)
+		via = append(via, port.Addr)
+		dirs = append(dirs, t.TempDir())
+	}
+	nodes := make([]*engine.Node, 3)
+	open := func(i int) {
+		t.Helper()
+		n, err := engine.Open(engine.Config{
+			Node: wire.NodeID(i + 1), Cluster: 77, Dir: dirs[i], Listen: via[i], JoinVia: via, Unattended: i == 0, Bootstrap: i == 0,
+			NewStateMachine: fake.NewTally, SegmentBytes: 1 << 20, Logger: testcluster.Logger(t),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { n.Close() })
+		nodes[i] = n
+	}
+	awaitCluster := func() {
+		t.Helper()
+		for _, n := range nodes {
+			testcluster.Eventually(t, "the node is one of three voters", func() bool {
+				configs := n.Group(1).Members()
+				return n.Ready() == nil && len(configs) == 1 && len(configs[0].Members) == 3
+			})
+		}
+	}
+	for i := range nodes {
+		open(i)
+	}
+	awaitCluster()
+	uuid := nodes[0].ClusterUUID()
+
+	for _, n := range nodes {
+		n.Close()
+	}
+	dirs[0] = t.TempDir()
+	open(0)
+	nodes[0].Close()
+	open(0) // the directory of a node that has only waited must not count as a cluster's
+	open(1)
+	open(2)
+	testcluster.Eventually(t, "the first node stops", func() bool { return nodes[0].Err() != nil })
+	if err := nodes[0].Close(); !strings.Contains(err.Error(), "open the node again") || nodes[0].ClusterUUID() != "" {
+		t.Fatalf("%v, with UUID %q", err, nodes[0].ClusterUUID())
+	}
+	open(0)
+	awaitCluster()
+	if got := nodes[0].ClusterUUID(); got != uuid {
+		t.Errorf("UUID %s, want %s", got, uuid)
 	}
 }
