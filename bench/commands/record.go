@@ -2,6 +2,7 @@ package commands
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -98,7 +99,11 @@ func writePage(w io.Writer, r reportable, format string, noColor bool) error {
 	case format == "markdown":
 		return r.Page().Markdown(w)
 	}
-	return r.Page().Text(w, !noColor && cli.UseColor(w))
+	p := r.Page()
+	if columns := cli.Columns(w); columns > 0 {
+		p.Width = max(min(cmp.Or(p.Width, columns), columns), report.WidthMin)
+	}
+	return p.Text(w, !noColor && cli.UseColor(w))
 }
 
 // writeRecord writes a record as JSON. If it would be too large to read again, it leaves out the runs that its report

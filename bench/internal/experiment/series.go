@@ -49,7 +49,8 @@ func (s series) run(ctx context.Context, l *Lab) ([]SweepRow, error) {
 	}
 	numbers := slices.Sorted(maps.Keys(byRound))
 	rows := make([]SweepRow, len(s.points))
-	begun := 0
+	begun, measured := 0, 0
+	started := time.Now()
 	measure := func(t rounds.Turn[int]) error {
 		points := byRound[numbers[t.Round]]
 		if t.Case >= len(points) {
@@ -64,7 +65,8 @@ func (s series) run(ctx context.Context, l *Lab) ([]SweepRow, error) {
 			if s.store.reuse(ctx, l, p, name, row) {
 				return nil
 			}
-			l.Log("%s", name)
+			l.Log("%s%s", name, timeLeft(time.Since(started), measured, len(s.points)-begun+1))
+			measured++
 		}
 		return s.measure(ctx, l, p, t.Retry, row)
 	}
@@ -166,4 +168,12 @@ func runsIn(rows []SweepRow, ended error) (runs []*result.Result, err error) {
 		return nil, cmp.Or(ended, bench.ErrInterrupted)
 	}
 	return runs, nil
+}
+
+// timeLeft estimates how long the remaining runs will take, from the time that the measured ones took.
+func timeLeft(took time.Duration, measured, remaining int) string {
+	if measured == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (about %s left)", (took / time.Duration(measured) * time.Duration(remaining)).Round(time.Second))
 }

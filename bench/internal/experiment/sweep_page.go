@@ -30,11 +30,12 @@ func (r *SweepRecord) Page() *render.Page {
 	severalRounds := summariesOnly || len(r.Rows) > len(all)
 	r.addSetup(p)
 	r.saySafety(p, all)
+	r.sayObjectives(p, all)
 	conflict := runner.TimeoutConflict(r.runs())
 	if conflict != "" {
 		p.Say("TIMEOUT", "%s", conflict)
 	}
-	addTables(p, all, severalRounds && conflict == "")
+	addTables(p, all, r.objectives(), severalRounds && conflict == "")
 	r.addSystems(p)
 	if severalRounds {
 		p.Setup = append(p.Setup, render.Line{Name: "baseline", Text: all[0].Name()})
@@ -58,7 +59,7 @@ func (r *SweepRecord) runs() (all []*result.Result) {
 }
 
 // addTables adds the tables that result.Metrics names, and the ratios to the baseline after the first of them.
-func addTables(p *render.Page, all []Summary, withRatios bool) {
+func addTables(p *render.Page, all []Summary, objectives map[string]metCount, withRatios bool) {
 	var names []string
 	columns := map[string][]result.Metric{}
 	for _, m := range result.Metrics() {
@@ -73,6 +74,13 @@ func addTables(p *render.Page, all []Summary, withRatios bool) {
 		}
 	}
 	main := figureTable(all, columns[names[0]], (*Summary).Cell)
+	if len(objectives) > 0 {
+		main.Left[len(main.Head)] = true
+		main.Head = append(main.Head, "objectives")
+		for i := range all {
+			main.Rows[i] = append(main.Rows[i], objectives[all[i].Name()].String())
+		}
+	}
 	main.Left[len(main.Head)] = true
 	main.Head = append(main.Head, "")
 	for i := range all {

@@ -10,10 +10,11 @@ import (
 
 // This file shortens the report of a run to one screen of a terminal.
 
-const (
-	height   = 32 // in lines
-	widthMin = 80 // the histogram needs it
-)
+// height is the number of lines on a screen.
+const height = 32
+
+// WidthMin is the fewest columns to which a report is fitted. The histogram needs them.
+const WidthMin = 80
 
 // optional lists the lines that give way if the screen is full, in that order. Verdicts and outages never do.
 var optional = []string{"TAIL", "data", "LIMIT", "PAUSES"}
@@ -28,7 +29,7 @@ func Screen(r *result.Result, columns int, more string) *render.Page {
 	p := brief.Page()
 	p.VerdictFirst = false
 	if columns > 0 {
-		p.Width = min(p.Width, max(columns, widthMin))
+		p.Width = min(p.Width, max(columns, WidthMin))
 	}
 	setup := []string{"load", "data"}
 	if r.Partial {
