@@ -19,18 +19,31 @@ type app struct {
 	planned func(c *runConfig, plan experiment.Plan)
 }
 
-// All returns the commands, with the most important first.
-func All(shared *cli.App) []*cobra.Command { return (&app{App: shared}).commands() }
+// Groups returns the commands that most users need, and then the experiments.
+func Groups(shared *cli.App) []cli.Group {
+	all := (&app{App: shared}).commands()
+	return []cli.Group{{Title: "Measure:", Commands: all[:mainCommands]},
+		{Title: "Experiments and their tools:", Commands: all[mainCommands:]}}
+}
+
+// mainCommands is how many of the commands most users need. They come first.
+const mainCommands = 5
 
 func (a *app) commands() []*cobra.Command {
-	return []*cobra.Command{newRun(a), newLoad(a), newCompare(a), newReplay(a), newSweep(a), newSearch(a),
-		newFailover(a),
-		newSystems(a), newMetastability(a), newScenario(a), newGroups(a), newProbe(a), newReport(a), newTrend(a),
-		newVerify(a),
+	all := []*cobra.Command{newRun(a), newLoad(a), newSweep(a), newCompare(a), newReport(a),
+		newSearch(a), newFailover(a), newSystems(a), newMetastability(a), newScenario(a), newGroups(a), newProbe(a),
+		newReplay(a), newTrend(a), newVerify(a),
 		// hidden commands
 		newBenchmarks(a), newSlices(a), newChild(a, bench.GenerateCommand, bench.Generate),
 		newChild(a, bench.PipePeerCommand, bench.PipePeer), newChild(a, bench.AgentCommand, bench.Agent)}
+	for _, cmd := range all[1:] {
+		cli.Unlist(cmd, teachingFlags...)
+	}
+	return all
 }
+
+// teachingFlags show how the variants of Paxos behave. Only the help of run explains them.
+var teachingFlags = []string{"conflict", "backoff", "learn", "one-node"}
 
 // signals handles the signals of a benchmark. The first one ends the load, but lets the checks and the report finish.
 func (a *app) signals() (ctx context.Context, stop <-chan struct{}, release func()) {

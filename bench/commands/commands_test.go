@@ -159,7 +159,7 @@ func TestReplayRefuses(t *testing.T) {
 // of report can be written in each. A format that failed only after the measurement would lose its report.
 func TestEveryCommandHasTheFormats(t *testing.T) {
 	t.Parallel()
-	for _, cmd := range All(&cli.App{}) {
+	for _, cmd := range (&app{App: &cli.App{}}).commands() {
 		if _, measures := measuring[cmd.Name()]; measures ||
 			slices.Contains([]string{"replay", "report", "probe", "verify", "trend"}, cmd.Name()) {
 			for _, format := range formats {

@@ -124,7 +124,7 @@ func TestEveryFlagHasAnEffect(t *testing.T) {
 	if err := os.WriteFile("other", nil, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for _, cmd := range All(&cli.App{}) {
+	for _, cmd := range (&app{App: &cli.App{}}).commands() {
 		name := cmd.Name()
 		line, measures := measuring[name]
 		if !measures {

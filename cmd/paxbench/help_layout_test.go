@@ -54,7 +54,7 @@ func TestTwoLevelsOfHelp(t *testing.T) {
 		}
 		_, lists, _ := strings.Cut(full, "\nUsage: ")
 		lists = strings.NewReplacer("[=", " ", "\n", " \n").Replace(lists)
-		for _, name := range cli.VisibleFlags(cmd) {
+		for _, name := range cli.ListedFlags(cmd) {
 			label := "\n      --" + name + " "
 			if short := cmd.Flags().Lookup(name).Shorthand; short != "" {
 				label = "\n  -" + short + ", --" + name + " "
@@ -131,5 +131,20 @@ func TestCompletion(t *testing.T) {
 	}
 	if code, _, errs := call(nil, "completion", "bsh"); code != exitUsage || !strings.Contains(errs, `"bash"`) {
 		t.Errorf("completion bsh: exit %d: %s", code, errs)
+	}
+}
+
+// TestHelpBeginsWithTheCommonCase checks that experiments and flags that only teach do not crowd out what most users need.
+func TestHelpBeginsWithTheCommonCase(t *testing.T) {
+	t.Parallel()
+	_, root, _ := call(nil, "--help")
+	first, _, _ := strings.Cut(root, "\nExperiments")
+	if !strings.Contains(first, "\n  report ") || strings.Contains(first, "\n  failover ") {
+		t.Errorf("the help begins with:\n%s", first)
+	}
+	for command, want := range map[string]bool{"run": true, "load": false, "sweep": false, "compare": false} {
+		if _, help, _ := call(nil, command, "--help"); strings.Contains(help, "  --conflict ") != want {
+			t.Errorf("%s --help lists --conflict: %v", command, !want)
+		}
 	}
 }

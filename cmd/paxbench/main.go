@@ -20,10 +20,9 @@ func main() {
 func execute(a *cli.App, args []string) int { return a.Execute(newRoot(a), args) }
 
 func newRoot(a *cli.App) *cobra.Command {
-	root := a.NewRoot(
-		cli.Group{Title: "Measure:", Commands: commands.All(a)},
+	root := a.NewRoot(append(commands.Groups(a),
 		cli.Group{Title: "Operate a cluster:", Commands: ops.Commands(a)},
-		cli.Group{Commands: []*cobra.Command{simCommand(a), commands.FaultHelp()}})
-	cli.Common(root, "run load compare sweep report serve status members")
+		cli.Group{Commands: []*cobra.Command{simCommand(a), commands.FaultHelp()}})...)
+	cli.Common(root, "run load sweep compare report serve status members")
 	return root
 }

@@ -57,9 +57,13 @@ func fullHelp(cmd *cobra.Command, width int) string {
 	for _, s := range Sections(cmd) {
 		var rows []HelpRow
 		for _, f := range s.Flags {
-			rows = append(rows, FlagRow(f, false))
+			if f.Annotations[unlisted] == nil {
+				rows = append(rows, FlagRow(f, false))
+			}
 		}
-		parts = append(parts, helpList(s.Title+":", rows, width))
+		if len(rows) > 0 {
+			parts = append(parts, helpList(s.Title+":", rows, width))
+		}
 	}
 	if cmd.HasSubCommands() {
 		parts = append(parts, Fill(fmt.Sprintf(

@@ -27,6 +27,25 @@ func VisibleFlags(cmd *cobra.Command) (names []string) {
 	return names
 }
 
+// Unlist leaves those of the named flags that cmd has out of its help, because another command's help explains them.
+// Unlike hidden flags, they work as usual, and the reference lists them.
+func Unlist(cmd *cobra.Command, names ...string) {
+	for _, name := range names {
+		if cmd.Flags().Lookup(name) != nil && !slices.Contains(commonOf(cmd), name) {
+			_ = cmd.Flags().SetAnnotation(name, unlisted, []string{"true"}) // cannot fail: the flag exists
+		}
+	}
+}
+
+const unlisted = "unlisted"
+
+// ListedFlags returns the visible flags of cmd that its help lists.
+func ListedFlags(cmd *cobra.Command) []string {
+	return slices.DeleteFunc(VisibleFlags(cmd), func(name string) bool {
+		return cmd.Flags().Lookup(name).Annotations[unlisted] != nil
+	})
+}
+
 // A Section is a titled list of flags in the help.
 type Section struct {
 	Title string
