@@ -173,8 +173,8 @@ func TestNoVerdictPassesTrouble(t *testing.T) {
 			if met && o.missedBy(took, margin) {
 				t.Errorf("seed %d, %+v: %s is met, but the operations miss it", seed, d, o.text)
 			}
-			// An open loop with few operations in flight holds the others back, and so saves them from their timeout.
-			holdsBack := d.open && d.inflight < 4096 && o.bound >= d.timeout
+			// An open loop with few operations in flight holds the others back, so they are late instead of unanswered.
+			holdsBack := d.open && d.inflight < 4096 && o.bound >= d.timeout && o.bound != unanswered-1
 			if met && d.trouble != crawls && !holdsBack && o.missedBy(d.steady(), margin) {
 				t.Errorf("seed %d, %+v: %s is met, but a steady rate misses it", seed, d, o.text)
 			}
@@ -207,9 +207,38 @@ func TestOutageAtTheEnd(t *testing.T) {
 		if r, _ := d.run(t); meets(t, r, "outage<2.9s") || !meets(t, r, "outage<3.1s") {
 			t.Errorf("open %v: %+v", open, r.SLOs)
 		}
+		r, _ := d.run(t)
+		r.Faults = []result.Fault{{OutageAt: int64(d.from), Outage: result.Never}} // as the window alone shows it
+		if meets(t, r, "outage<2.9s") || !meets(t, r, "outage<3.1s") {
+			t.Errorf("open %v, with a fault: %+v", open, r.SLOs)
+		}
 		d.length = time.Hour
 		if r, _ := d.run(t); meets(t, r, "outage<1h") {
 			t.Errorf("open %v, and without an end: %+v", open, r.SLOs)
 		}
+	}
+}
+
+// One operation that hangs into the drain must not turn a cluster that serves all others into one with an outage.
+func TestStragglerIsNoOutage(t *testing.T) {
+	for _, outcome := range []load.Outcome{load.Done, load.Unknown} {
+		synctest.Test(t, func(t *testing.T) {
+			c := load.Config{Clients: 1, Inflight: 64, SM: load.Null, API: load.APICall, Seed: 1, Rate: 100,
+				Duration: drillWindow, Drain: time.Minute, Values: load.Values{Sizes: load.FixedSize(16)}}
+			hung := false
+			loaded, err := load.Run(t.Context(), c, load.Scripted(&c, func(at time.Duration) (time.Duration, load.Outcome) {
+				if at > drillWindow/2 && !hung {
+					hung = true
+					return drillWindow, outcome
+				}
+				return time.Millisecond, load.Done
+			}))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if r := result.New(loaded, load.Limits{}); !meets(t, r, "outage<1s") {
+				t.Errorf("outcome %v: the gaps are %+v", outcome, r.Gaps)
+			}
+		})
 	}
 }

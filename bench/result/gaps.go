@@ -25,6 +25,7 @@ const (
 	// A gap is called an outage without a fault if it lasts outageMin, and outageOps operations were due in it.
 	outageMin = int64(250 * time.Millisecond)
 	outageOps = 20
+	lastOps   = 5 // the time for this many arrivals at the end of an open loop may have had none
 )
 
 func (g Gap) end() int64 {
@@ -50,7 +51,9 @@ func (r *Result) setGaps(l *load.Result) {
 	add := func(g Gap, of string) {
 		length := min(g.end(), over) - g.At
 		tooShort := length < gapMin || g.Length == Never && length < outageMin
-		if tooShort || g.At >= window || g.end() <= 0 {
+		// After the last operation that was due, the load may only be waiting for a straggler from an earlier outage.
+		afterLoad := g.At >= window || l.Config.Rate > 0 && float64(window-g.At)/1e9*l.Config.Rate < lastOps
+		if tooShort || afterLoad || g.end() <= 0 {
 			return
 		}
 		if g.Kind != "" && slices.ContainsFunc(r.Gaps, func(all Gap) bool { return all.Kind == "" && all.covers(g) }) {

@@ -12,7 +12,7 @@ import (
 func (r *Result) Outage(f *Fault) (begin, end int64) {
 	switch {
 	case f.Outage == Never:
-		return f.OutageAt, Never
+		return f.OutageAt, r.endInDrain(f.OutageAt)
 	case f.Outage > 0:
 		return f.OutageAt, f.OutageAt + f.Outage
 	case f.Unavailable == Never:
@@ -27,6 +27,20 @@ func (r *Result) Outage(f *Fault) (begin, end int64) {
 		return begin, Never
 	}
 	return begin, end
+}
+
+// endInDrain returns when an outage has ended that began at the given time and outlasted the window, or Never.
+func (r *Result) endInDrain(begin int64) int64 {
+	end := int64(Never)
+	for _, g := range r.Gaps {
+		if g.Length == Never {
+			return Never
+		}
+		if g.At < begin+gapMin && g.end() >= r.Throughput.Window {
+			end = max(end, g.end())
+		}
+	}
+	return end
 }
 
 // OutageLength returns the length of a fault's outage, or Never. Unlike Fault.Outage, it also works for old records.

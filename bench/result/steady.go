@@ -14,10 +14,15 @@ import (
 // oldTimeout is the timeout of the records that state none.
 const oldTimeout = int64(10 * time.Second)
 
-// hiddenOutage returns why a closed loop's outages miss the upper bound s, or "" if they do not.
+// hiddenOutage returns why the outages alone miss the upper bound s, or "" if they do not.
 func (r *Result) hiddenOutage(s SLO) string {
-	if r.Config.Rate > 0 || r.Throughput.Window <= 0 {
+	// An open loop's latencies include the wait to be sent, but what --inflight holds back escapes its timeout.
+	if r.Config.Rate > 0 && !s.metric.countsUnanswered() || r.Throughput.Window <= 0 {
 		return ""
+	}
+	atSteadyRate := "the closed loop sent nothing during an outage; with a steady --rate"
+	if r.Config.Rate > 0 {
+		atSteadyRate = "--inflight held operations back during an outage; without that limit"
 	}
 	m, series := s.metric, r.seriesFor(s.metric.series)
 	statistic := m.Name[strings.LastIndex(m.Name, ".")+1:]
@@ -47,8 +52,6 @@ func (r *Result) hiddenOutage(s SLO) string {
 	}
 	return ""
 }
-
-const atSteadyRate = "the closed loop sent nothing during an outage; with a steady --rate"
 
 // countsUnanswered reports whether the metric counts operations that an outage leaves without an answer.
 func (m *Metric) countsUnanswered() bool {

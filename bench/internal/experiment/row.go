@@ -141,6 +141,9 @@ func (r *SweepRow) Figures() map[string]float64 {
 	}
 	all := r.inFields()
 	maps.Copy(all, r.More)
+	if _, known := all[FigureOutage]; !known && all[FigureUnavailable] > 0 { // a record of v0.3.0 or earlier
+		all[FigureOutage] = max(all[FigureUnavailable], all[FigureGap])
+	}
 	return all
 }
 

@@ -118,7 +118,8 @@ func witnessLimit(keys int, running bool) int {
 // overwrites its keys, and with them the evidence of lost writes. If a fault is planned, or the user may cause one, some
 // writes therefore go to new keys, which are never written again. The first write does, so that no fault comes too early.
 func (g *generator) witness(key uint32) uint32 {
-	if !g.spec.Witnesses || g.writes.Add(1)%witnessEvery != 1 {
+	isInsert := int(key) >= g.first.Keys // later reads look for it
+	if !g.spec.Witnesses || isInsert || g.writes.Add(1)%witnessEvery != 1 {
 		return key
 	}
 	l := &g.first
