@@ -86,6 +86,12 @@ func (b *addressBook) mayBalance(addr string) bool {
 	return e != nil && !e.direct
 }
 
+// hidesNodes reports whether a node has answered at an address that may be a load balancer's. The silence of other nodes
+// then proves nothing, because a balancer may pass every connection to the same node.
+func (b *addressBook) hidesNodes() bool {
+	return slices.ContainsFunc(b.given, func(addr string) bool { return b.mayBalance(addr) && b.entries[addr].node != 0 })
+}
+
 // nextTurn counts a dial of addr, and returns the argument for netutil.WithTurn.
 func (b *addressBook) nextTurn(addr string) uint {
 	if !b.mayBalance(addr) {

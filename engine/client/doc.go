@@ -77,7 +77,9 @@
 //
 // Dial joins the cluster that most of the nodes belong to, and the client then uses only nodes with that cluster UUID.
 // It ignores any other node, such as one left over from an earlier cluster. If another cluster answers while its own
-// has no majority, it fails with ErrFoundedAnew within a few seconds.
+// has no majority, it fails with ErrFoundedAnew within a few seconds. It cannot tell that through an address that the
+// nodes do not advertise, such as a load balancer's. Its requests then time out, unless the other cluster answers at most
+// of the members' own addresses.
 //
 // # Callbacks
 //

@@ -33,7 +33,7 @@ var (
 	// ErrFoundedAnew means that the cluster UUID has changed since Dial. Either the cluster was recovered as a new
 	// cluster, or a different cluster now uses its addresses. The client reports it only when the old cluster has no
 	// majority left. The new cluster may lack commands that were acknowledged earlier. Call Dial again to connect to
-	// it.
+	// it. A client behind a load balancer may get ErrTimeout instead.
 	ErrFoundedAnew = errors.New("client: the cluster UUID has changed since Dial: " +
 		"the cluster was recovered as a new cluster, or a different cluster uses its addresses; dial again")
 

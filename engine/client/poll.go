@@ -13,11 +13,11 @@ import (
 //   - A client that has no cluster UUID yet picks the cluster that most nodes belong to.
 //   - A client that has a cluster UUID sends requests only to nodes with the same UUID.
 //   - The client fails with ErrFoundedAnew when another cluster answers and its own cluster has no majority left.
+//   - Behind a load balancer, the client cannot tell that, so its requests time out.
 
 // poll holds the latest answer of each node during a search for the leader.
 type poll struct {
 	answers []answer // in the order in which the nodes first answered
-	replies int      // includes repeated answers
 	failed  []string // addresses at which a connection has failed
 
 	// since and round are the time and the round at which the poll started. A long search starts new polls, so that
@@ -40,7 +40,6 @@ type answer struct {
 // can have the same address and ID.
 func (p *poll) add(from *contact, w *Welcome) {
 	a := answer{w, from}
-	p.replies++
 	i := slices.IndexFunc(p.answers, func(b answer) bool {
 		sameNode := b.Node == w.Node && b.Founding == w.Founding
 		sameConn := b.from == from // the node may have learned its UUID meanwhile
@@ -105,8 +104,8 @@ func (s *search) decide() bool {
 			return true
 		}
 	}
-	over := s.now-p.since > int64(min(s.c.Timeout/3, pollMax)) && s.round > p.round+1 && s.sampled(uuid)
-	if uuid != "" && (s.displaced(uuid) || over && s.superseded(uuid)) {
+	over := s.now-p.since > int64(min(s.c.Timeout/3, pollMax)) && s.round > p.round+1
+	if uuid != "" && (s.displaced(uuid) || over && !s.book.hidesNodes() && s.superseded(uuid)) {
 		s.do(effectClusterChanged, nil)
 		return true
 	}
@@ -118,17 +117,6 @@ func (s *search) decide() bool {
 
 // pollMax is the longest time that a client waits for a majority of its own cluster while another cluster answers.
 const pollMax = 2 * time.Second
-
-// balancerSamples is the number of replies after which a load balancer has probably reached each working node.
-const balancerSamples = 24
-
-// sampled reports whether the poll has enough replies to take a node's silence for its absence. A load balancer picks
-// nodes at random, so a few replies may all be from another cluster's node although the client's own cluster works.
-func (s *search) sampled(uuid string) bool {
-	return uuid == "" || s.poll.replies >= balancerSamples || !slices.ContainsFunc(s.poll.answers, func(a answer) bool {
-		return !a.belongsTo(uuid) && s.book.mayBalance(a.from.addr)
-	})
-}
 
 // heardEnough reports whether a client that has no cluster UUID yet has enough answers to trust the leader that sent w.
 // If not, it contacts the nodes that might belong to a different cluster. It waits for them as long as a

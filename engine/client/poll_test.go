@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/paxbench/paxbench/internal/test/testcluster"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
@@ -82,13 +81,11 @@ func TestReplacedClusterIsReported(t *testing.T) {
 	testutil.Slow(t)
 	for _, x := range []struct {
 		name, before, after string
-		balanced            bool
 	}{
-		{"new UUID", "old", "new", false},
-		{"new UUID behind a balancer", "old", "new", true},
-		{"no UUID yet", "old", "", false},
-		{"no UUID before", "", "new", false},
-		{"no UUID at all", "", "", false},
+		{"new UUID", "old", "new"},
+		{"no UUID yet", "old", ""},
+		{"no UUID before", "", "new"},
+		{"no UUID at all", "", ""},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			f, left := clusterOf(t, 3, x.before), clusterOf(t, 1, x.before)
@@ -99,12 +96,6 @@ func TestReplacedClusterIsReported(t *testing.T) {
 			left.lead(0)
 			cfg := testConfig(f)
 			cfg.Addrs, cfg.Timeout = addrs, 2*time.Second
-			if x.balanced {
-				silent := testcluster.SilentAddr(t)
-				f.advertise(silent, silent, silent)
-				left.advertise(silent, silent, silent)
-				cfg.Addrs = []string{testcluster.Balancer(t, addrs...)}
-			}
 			c := dial(t, cfg)
 			mustDo(t, c, "before")
 			f.bootstrapAgain(x.after)

@@ -38,9 +38,7 @@ type world struct {
 	sentAt    int64 // when the request in flight was sent, or 0
 	dials     int
 	attaches  int
-	abandoned int  // handshakes that timed out at a working node
-	replaced  bool // the client's cluster is gone, so the search may give up
-	gaveUp    bool
+	abandoned int // handshakes that timed out at a working node
 }
 
 type timer struct {
@@ -106,7 +104,7 @@ func (w *world) run(d time.Duration) {
 		} else if instant > 1000 {
 			w.fail("the search spins")
 		}
-		if w.v.now == end || w.gaveUp {
+		if w.v.now == end {
 			return
 		}
 		if len(w.timers) > 0 && w.timers[0].at <= w.v.now {
@@ -188,10 +186,7 @@ func (w *world) step(e event) {
 	for _, a := range w.s.step(*v, e) {
 		p := a.contact
 		if p == nil {
-			if !w.replaced {
-				w.fail("the search gives up")
-			}
-			w.gaveUp = true
+			w.fail("the search gives up")
 			return
 		}
 		fmt.Fprintln(&w.log, time.Duration(v.now), "event", e.kind, "state", w.s.state, "effect", a.kind, p.addr)
@@ -440,34 +435,21 @@ func TestLeftoversBehindBalancerAreIgnored(t *testing.T) {
 	}
 }
 
-// TestReplacedClusterBehindBalancerIsReported checks that a client gives up before its commands time out, if only
-// nodes of another cluster are behind the load balancer.
-func TestReplacedClusterBehindBalancerIsReported(t *testing.T) {
-	for _, nodes := range []wire.NodeID{1, 3} {
+// TestBalancerThatPrefersLeftovers checks that a client does not give up its cluster while a load balancer passes every
+// connection to nodes of an earlier one. A balancer does that if it picks the node with the fewest connections.
+func TestBalancerThatPrefersLeftovers(t *testing.T) {
+	for _, leftovers := range []wire.NodeID{1, 3} {
 		for seed := range uint64(100) {
 			w := newWorld(t, seed, 150*time.Millisecond)
-			w.hideBehindBalancer(nodes)
-			w.backends = w.backends[3:] // only the other cluster remains
-			w.replaced = true
-			w.run(w.s.c.Timeout)
-			if !w.gaveUp {
-				w.fail("seed %d: the client keeps searching among %d nodes of another cluster", seed, nodes)
+			w.hideBehindBalancer(leftovers)
+			members := w.backends[:3]
+			w.backends = w.backends[3:]
+			w.run(3 * w.s.c.Timeout)
+			w.backends = members
+			w.run(20 * time.Second)
+			if w.v.current == nil {
+				w.fail("seed %d: no node serves the client", seed)
 			}
-		}
-	}
-}
-
-// TestFewRepliesOfABalancerProveNothing checks that a client does not give up its cluster because a load balancer has
-// passed a few connections to a leftover node, and the rest to a hung one.
-func TestFewRepliesOfABalancerProveNothing(t *testing.T) {
-	c := Config{Cluster: testCluster, Addrs: []string{balancerAddr}}.withDefaults()
-	s := newSearch(&c, func(d time.Duration) time.Duration { return d })
-	s.uuid, s.now, s.round = "own", int64(time.Minute), 10
-	leftover := &Welcome{Node: 1, Leader: 1, Founding: "old", Queries: true, Members: map[wire.NodeID]string{1: "hidden:1"}}
-	for replies := 1; replies <= balancerSamples; replies++ {
-		s.poll.add(&contact{addr: balancerAddr, closed: true}, leftover)
-		if gaveUp := s.decide(); gaveUp != (replies == balancerSamples) {
-			t.Fatalf("after %d replies: gave up: %v", replies, gaveUp)
 		}
 	}
 }
