@@ -102,9 +102,12 @@ func (h groupHost) OwnMembers(m paxos.Memberships) paxos.Memberships {
 	return h.g.node.paxos(h.g.id).Own(m)
 }
 
-// CheckChange refuses to give a node the address of another member.
+// CheckChange refuses to give a node a role that it lacks in group 1, or the address of another member.
 func (h groupHost) CheckChange(ch paxos.Change) error {
 	g, target := h.g, ch.Add
+	if err := g.node.admission.CheckOrder(g.id, ch); err != nil {
+		return refusedChange(err)
+	}
 	if ch.Move.Node != 0 {
 		target = ch.Move
 	}

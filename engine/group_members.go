@@ -69,12 +69,13 @@ func (g *Group) Members() (list []Membership) {
 // and returns ErrNotLeader; repeat the call on the new leader. If so many nodes have moved that no leader can be
 // elected, start the others with Config.PeerAddrs.
 //
-// Membership is per group, so with several groups, repeat the change for each.
+// Membership is per group, so with several groups, repeat the change for each. Add or promote a node in group 1 first,
+// because the other groups refuse it until then. Removals may come in any order.
 //
 // These errors mean that nothing has changed: *MembersError (the change is impossible or was abandoned),
-// *NotLeaderError, ErrBusy (another change is in progress, or the leader was just elected), ErrClosed, and
-// ctx.Err() by itself if the context had ended before the call. After ErrUnknown, call Members to find out the outcome.
-// ErrUnknown wraps ctx.Err() if the context ended the wait.
+// *NotLeaderError, ErrBusy (another change is in progress, the leader was just elected, or it cannot read group 1),
+// ErrClosed, and ctx.Err() by itself if the context had ended before the call. After ErrUnknown, call Members to find out
+// the outcome. ErrUnknown wraps ctx.Err() if the context ended the wait.
 func (g *Group) ChangeMembers(ctx context.Context, ch paxos.Change) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -111,18 +112,48 @@ func (g *Group) changeMembers(ch paxos.Change, done func(error)) error {
 		if !g.spawn(func() {
 			if err := g.checkChange(ch); err != nil {
 				done(err)
-			} else if !g.loop.ChangeMembers(ch, done) {
-				done(ErrClosed)
+			} else if err := g.submitChange(ch, done); err != nil {
+				done(err)
 			}
 		}) {
 			return ErrClosed
 		}
 		return nil
 	}
+	return g.submitChange(ch, done)
+}
+
+// submitChange passes ch to the loop. If the leader would refuse it because of group 1, this node first catches up in that
+// group, which may have made the same change a moment ago.
+func (g *Group) submitChange(ch paxos.Change, done func(error)) error {
+	if g.node.admission.CheckOrder(g.id, ch) != nil {
+		if g.ledHere() {
+			return g.node.groups[0].requests.GoReadBarrier(deferredChange{g, ch, done})
+		}
+		// The loop may have become the leader by the time it gets the change, and would refuse it.
+		leader := g.loop.Leader()
+		return &NotLeaderError{Leader: leader, Addr: g.addr(leader)}
+	}
 	if !g.loop.ChangeMembers(ch, done) {
 		return ErrClosed
 	}
 	return nil
+}
+
+// deferredChange is a membership change that waits for a read barrier in group 1.
+type deferredChange struct {
+	g    *Group
+	ch   paxos.Change
+	done func(error)
+}
+
+func (d deferredChange) CommandDone(r *CommandResult) {
+	passed := r.Err == nil || errors.Is(r.Err, ErrDiverged)
+	if !passed && !errors.Is(r.Err, ErrClosed) {
+		d.done(fmt.Errorf("%w: cannot read the members of group 1: %v", ErrBusy, r.Err))
+	} else if !passed || !d.g.loop.ChangeMembers(d.ch, d.done) {
+		d.done(ErrClosed)
+	}
 }
 
 // checkChange validates the parts of a membership change that the Paxos core cannot, such as a new node's address. It

@@ -213,9 +213,9 @@ func TestMembersOfAllGroups(t *testing.T) {
 	c.start(4, "--join", "--bootstrap", "--groups", "5")
 	add := []string{"add", "4=" + joins}
 	// simulates a command that was killed after changing one group
-	c.change("[1 2 3 4]", append(add, "--group", "3")...)
+	c.change("[1 2 3 4]", append(add, "--group", "1")...)
 	if s := statusUntil(t, c.addrs[2], exitAttention); !strings.Contains(fmt.Sprint(s.Attention),
-		"group 3 is configured with different members than the rest") {
+		"group 1 is configured with different members than the rest") {
 		t.Errorf("%v", s.Attention)
 	}
 	every := func(outcome string, args ...string) {

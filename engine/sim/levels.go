@@ -101,9 +101,12 @@ func (p *proc) noteLevels() {
 // noteRiseDuringAdditions records a rise for the nodes whose addition is not complete. No member need know of them yet, so
 // the rise may lock them out (docs/operate/upgrading.md).
 func (w *world) noteRiseDuringAdditions() {
-	for _, q := range w.oracles[0].requests {
-		if q.Add.Node != 0 && !q.ended {
-			w.proc(q.Add.Node).reachedWhenAdded = w.reached
+	for _, o := range w.oracles {
+		for _, q := range o.requests {
+			adds := q.Add.Node != 0 && !q.ended
+			if adds && (o.g == 1 || !belongs(w.oracles[0].newest(), q.Add.Node)) {
+				w.proc(q.Add.Node).reachedWhenAdded = w.reached
+			}
 		}
 	}
 }
@@ -148,7 +151,7 @@ func (m *model) raise(w *world, s wire.Slot, version int) {
 	}
 	m.version = version
 	for _, p := range w.procs {
-		if max(p.newestBuild, p.reachedWhenAdded) < version && belongs(w.oracles[0].newest(), p.id) {
+		if max(p.newestBuild, p.reachedWhenAdded) < version && w.member(p) {
 			w.fail("version", p.id, s, "version %d is chosen, but this member has never run a build with it", version)
 		}
 	}

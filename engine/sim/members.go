@@ -154,6 +154,7 @@ func (o *oracle) changeChosen(s wire.Slot) {
 		}
 	}
 	o.checkUsedIDs(last, next)
+	o.checkOrder(next)
 	p1, a1 := o.sizes(last)
 	p2, a2 := o.sizes(next)
 	if all := max(len(last.Members), len(next.Members)); apart > 1 || next.Last < last.Last || p1+a2 <= all ||
@@ -162,13 +163,28 @@ func (o *oracle) changeChosen(s wire.Slot) {
 	}
 	o.promoted = o.promoted || slices.ContainsFunc(last.ReadReplicas, func(x wire.Member) bool { return next.Has(x.Node) })
 	for _, p := range o.w.procs {
-		if o.g == 1 && belongs(next, p.id) && !belongs(last, p.id) {
+		if belongs(next, p.id) && !o.w.member(p) {
 			p.reachedWhenAdded = o.w.reached
 		}
 	}
 	o.configs = append(o.configs, *next)
 	o.w.note(0, o.g, "members chosen", uint64(s), uint64(next.From), uint64(len(next.Members)))
 	o.w.counts["members chosen"]++
+}
+
+// checkOrder checks that configuration next gives no node a role that it has never had in group 1. A leader that has left
+// group 1 cannot know, so the check ends once group 1 has removed a voter of this group.
+func (o *oracle) checkOrder(next *wire.Membership) {
+	first := o.w.oracles[0]
+	left := func(p *proc) bool { return first.hasHad(p.id) && !belongs(first.newest(), p.id) && o.hasVoter(p.id) }
+	if o == first || slices.ContainsFunc(o.w.procs, left) {
+		return
+	}
+	for _, x := range next.All() {
+		if !first.hasHad(x.Node) || next.Has(x.Node) && !first.hasVoter(x.Node) {
+			o.w.fail("S13", 0, next.Slot, "group %d gives node %d a role before group 1 does: %v", o.g, x.Node, next)
+		}
+	}
 }
 
 // hasHad reports whether the node is or was a voter or a read replica of the group.

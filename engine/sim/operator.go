@@ -12,7 +12,7 @@ import (
 )
 
 // This file simulates the operator who changes the membership (Knobs.Changes) and replaces nodes that cannot recover.
-// Each group's membership changes independently. members.go checks the changes.
+// It changes the groups in any order, and so meets the refusals of group 1's rule. members.go checks the changes.
 
 // request is a membership change that the operator has asked for and that may still take effect.
 type request struct {
@@ -146,7 +146,8 @@ func (w *world) newcomer(m *wire.Membership) wire.Member {
 			p = w.addProc(id)
 			p.start(true)
 		}
-		if !m.Used(id) && !p.lost && !p.lossState.doomed && !p.lossState.unaware {
+		used := m.Used(id) || w.oracles[0].newest().Removes(id)
+		if !used && !p.lost && !p.lossState.doomed && !p.lossState.unaware {
 			return wire.Member{Node: id, Addr: p.addr}
 		}
 	}

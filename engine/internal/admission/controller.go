@@ -144,6 +144,9 @@ type Controller struct {
 	lastDial      atomic.Pointer[dial]
 	warnedGrown   atomic.Bool
 
+	changes     atomic.Uint32 // the number of calls to MembersChanged
+	replicaList atomic.Pointer[replicaList]
+
 	build buildCheck
 }
 

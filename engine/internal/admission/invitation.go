@@ -5,7 +5,6 @@ import (
 	"sync"
 
 	"github.com/paxbench/paxbench/wire"
-	"go.uber.org/atomic"
 )
 
 // An invitation holds for the whole node, so every group must first confirm that the node is not one of its voters. The
@@ -121,18 +120,14 @@ func (a *Controller) confirmsReads(g *group) bool {
 	return a.leads(g) || belongs && !g.Removed()
 }
 
-// unlessVoter calls fn unless peer is a voter. It first waits until the given groups have published each change of the
-// members that was chosen before the call. If a group's leader does not confirm that, fn is not called.
+// unlessVoter is like afterBarriers, but does not call fn if peer is a voter in any group.
 func (a *Controller) unlessVoter(peer wire.NodeID, groups []*group, fn func()) {
 	votes := func(g *group) bool { return slices.Contains(g.Members().Voters, peer) }
-	var current atomic.Int32
-	for _, g := range groups {
-		g.ReadBarrier(func() {
-			if int(current.Add(1)) == len(groups) && !slices.ContainsFunc(a.groups, votes) {
-				fn()
-			}
-		})
-	}
+	afterBarriers(groups, func() {
+		if !slices.ContainsFunc(a.groups, votes) {
+			fn()
+		}
+	})
 }
 
 // NewlyInvited reports whether a leader has invited this node since it started.

@@ -62,14 +62,14 @@ func (a *Controller) raiseLevels() (done bool) {
 	return done && checked && !lacks
 }
 
-// confirm starts a read barrier if offered exceeds the stored levels. Once it has passed, the next raiseLevels may go up to
-// offered.
+// confirm starts a read barrier in every group if offered exceeds the stored levels. Once they have passed, the next
+// raiseLevels may go up to offered.
 //
 // A node can be ready without knowing the newest member, for example while its leader has failed unnoticed. After the
-// barrier, it knows every member whose addition had completed before the offer, so the rise cannot lock that member out.
+// barriers, it knows every member whose addition had completed before the offer, so the rise cannot lock that member out.
 func (a *Controller) confirm(offered identity.Levels) {
 	if !a.Levels().Covers(offered) {
-		a.groups[0].ReadBarrier(func() { a.confirmed.Store(&offered) })
+		afterBarriers(a.groups, func() { a.confirmed.Store(&offered) })
 	}
 }
 

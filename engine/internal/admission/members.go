@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/paxbench/paxbench/engine/internal/identity"
@@ -9,6 +10,7 @@ import (
 	"github.com/paxbench/paxbench/engine/transport"
 	"github.com/paxbench/paxbench/internal/remedy"
 	"github.com/paxbench/paxbench/wire"
+	"go.uber.org/atomic"
 )
 
 // View implements identity.Cluster. Like the rest of this file, it reads only what the loops have published.
@@ -81,9 +83,68 @@ func (g *group) voters() (ids []wire.NodeID) {
 	return ids
 }
 
-// replicas returns the members and read replicas of group 1. That covers the whole cluster, because a node is added to
-// group 1 first and removed from it last.
-func (a *Controller) replicas() []wire.NodeID { return a.groups[0].Members().Replicas() }
+// replicaList is a result of Controller.replicas.
+type replicaList struct {
+	changes uint32 // the value of Controller.changes before the list was made
+	ids     []wire.NodeID
+}
+
+// replicas returns the cluster's nodes: the voters and read replicas of all groups, in ascending order. Groups may remove a
+// node in any order, so no single group knows them all. The list is cached, because a leader may need it for each batch. The
+// caller must not modify it.
+func (a *Controller) replicas() []wire.NodeID {
+	changes := a.changes.Load()
+	if l := a.replicaList.Load(); l != nil && l.changes == changes {
+		return l.ids
+	}
+	var ids []wire.NodeID
+	for _, g := range a.groups {
+		m := g.Members()
+		if m == nil { // the group has not started
+			continue
+		}
+		if g.id == 1 || !g.Removed() { // this node would never learn of later removals in a group that it has left
+			ids = append(ids, m.Replicas()...)
+		}
+	}
+	slices.Sort(ids)
+	ids = slices.Clone(slices.Compact(ids))
+	a.replicaList.Store(&replicaList{changes, ids})
+	return ids
+}
+
+// afterBarriers calls fn once the given groups have published each change of the members that was chosen before the call.
+// If a group's leader does not confirm that, fn is not called.
+func afterBarriers(groups []*group, fn func()) {
+	var passed atomic.Int32
+	for _, g := range groups {
+		g.ReadBarrier(func() {
+			if int(passed.Add(1)) == len(groups) {
+				fn()
+			}
+		})
+	}
+}
+
+// CheckOrder returns an error if group id must not make the change ch, because a node gets a role in another group only
+// while it has that role in group 1. It uses this node's view of group 1, which may lag. A node that has left group 1 has no
+// view, and allows every change, or a group that only such nodes belong to could never change again.
+func (a *Controller) CheckOrder(id wire.GroupID, ch paxos.Change) error {
+	node := max(ch.Add.Node, ch.Promote)
+	if id == 1 || node == 0 {
+		return nil
+	}
+	first := a.groups[0]
+	switch m := first.Members().Newest(); {
+	case first.Removed(), m.Has(node), ch.ReadReplica && m.HasReadReplica(node):
+		return nil
+	case m.HasReadReplica(node):
+		return fmt.Errorf("node %d is only a read replica in group 1: promote it there first", node)
+	case m.Removes(node):
+		return fmt.Errorf("group 1 has removed node %d, or may have used its id before: add a node with a new id", node)
+	}
+	return fmt.Errorf("node %d is not a member of group 1: add it there first", node)
+}
 
 func (a *Controller) leads(g *group) bool { return g.Leader() == a.c.Node }
 
@@ -103,6 +164,7 @@ func (a *Controller) InitialMembers() []wire.NodeID {
 // MembersChanged schedules a new check of the identity of each peer that has become a member or a voter. was is nil when
 // a group starts.
 func (a *Controller) MembersChanged(was, now *replica.Members) {
+	a.changes.Inc()
 	a.warnIfGrown(now.Newest())
 	if was == nil || a.registry == nil {
 		return

@@ -60,25 +60,33 @@ func TestExchangeNeedsEvidence(t *testing.T) {
 	round(identity.Level, identity.Level)
 }
 
-// TestRiseWaitsForTheMembers lets a ready node miss the addition of a member. If the node raised the level on what it
-// knows, it would lock that member out.
+// TestRiseWaitsForTheMembers lets a ready node miss the addition of a member to one group. If the node raised the level
+// on what it knows, it would lock that member out.
 func TestRiseWaitsForTheMembers(t *testing.T) {
-	for _, runID := range []uint64{0, 1} {
-		f := newFixture(t, 1, Config{RunID: runID})
+	for _, x := range []struct {
+		runID uint64
+		group wire.GroupID
+	}{{0, 1}, {1, 1}, {0, 2}, {1, 2}} {
+		f := newFixture(t, 1, Config{RunID: x.runID})
+		g := f.groups[x.group-1].Group.(*fakeGroup)
 		f.Voted()
 		check := func(when string, want int) {
 			t.Helper()
 			if f.run(time.Second); f.Levels().Level != want {
-				t.Errorf("run ID %d: level %d %s", runID, f.Levels().Level, when)
+				t.Errorf("%+v: level %d %s", x, f.Levels().Level, when)
 			}
 		}
-		f.g.cutOff = true
+		setMembers := func(ids ...wire.NodeID) {
+			g.members = membersOf(ids...)
+			f.MembersChanged(nil, &g.members)
+		}
+		g.cutOff = true
 		check("without a barrier", feature.Lowest)
-		f.g.cutOff = false
+		g.cutOff = false
 		f.raiseLevels()
-		f.g.members = membersOf(1, 2)
+		setMembers(1, 2)
 		check("after the barrier has brought a member", feature.Lowest)
-		f.g.members = membersOf(1)
+		setMembers(1)
 		check("after that member's removal", identity.Level)
 	}
 }

@@ -165,7 +165,7 @@ func (j *Joiner) pending() (groups []wire.GroupID) {
 	return groups
 }
 
-// attempt joins group 1 first, because nodes use its members to decide who belongs to the cluster. It asks group 1
+// attempt joins group 1 first, because the other groups refuse a node until then. It asks group 1
 // even if that is not pending, so that a node that was removed halfway does not go on to join the other groups.
 func (j *Joiner) attempt(ctx context.Context) error {
 	defer j.finder.disconnect()

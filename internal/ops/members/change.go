@@ -150,7 +150,7 @@ func (s *groupsChange) changeAll(ctx context.Context) error {
 	all := admin.Nodes{Groups: s.groups}.AllGroups()
 	// Change a single group first. If it rejects the change, all the others would too.
 	stages := [][]wire.GroupID{all[:1], all[1:]}
-	if s.ch.Remove != 0 { // change group 1 last, because nodes use its members to decide who belongs to the cluster
+	if s.ch.Remove != 0 { // change group 1 last, because status surveys its members, and would miss a node that still votes
 		stages = [][]wire.GroupID{all[1:2], all[2:], all[:1]}
 	}
 	for _, groups := range stages {

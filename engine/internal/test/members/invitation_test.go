@@ -75,6 +75,10 @@ func testVoterOfAnotherGroupIsNotInvited(t *testing.T) {
 	if got := invitations(); got != 1 {
 		t.Errorf("%d invitations for a node that votes in no group, want 1", got)
 	}
+	for _, id := range []wire.NodeID{2, 3} { // only a leader outside group 1 gives a vote that the node lacks there
+		ensure(c, 1, 1, paxos.Change{Remove: id})
+		testcluster.Eventually(t, "the node learns of its removal", func() bool { return c.Nodes[id].Group(1).Status().Removed })
+	}
 	ensure(c, 2, 2, paxos.Change{Add: joiner})
 	if got := invitations(); got != 0 {
 		t.Errorf("%d invitations for a voter of group 2, want none", got)
