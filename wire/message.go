@@ -59,7 +59,8 @@ const pieceTail = 16
 //     that have lost a piece.
 //   - Invite lets a joining node take part on the data directory whose ID is Round. Chosen is the sender's applied slot.
 //   - InviteCheck asks a member of Group to confirm that the node whose ID is Slot has no vote there. Round is the
-//     Round of the Invite that depends on the answer.
+//     Round of the Invite that depends on the answer. A node that asks about itself puts its run ID there. If Group has
+//     never had it, the answer is an Invite with that Round, which holds only for Group.
 //   - InviteCheckAck confirms that for all groups from the requested one up to Group. It echoes Slot and Round.
 //   - Descriptor carries, in Data, the sender's settings and levels as text, over a transport without a handshake.
 //   - Hashes carries, in Data, recent hashes of the sender's replica; see AppendHashes.

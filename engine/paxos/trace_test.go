@@ -27,6 +27,7 @@ import (
 //	run ticks=K [quiescent=N]        tick every node but N and then settle, K times
 //	wait ticks=K                     like run, but no disk completes a write
 //	invite node=I                    tell node I that a leader has confirmed that it is not a voter
+//	never-member node=I              tell node I that a quorum has confirmed that the group has never had it
 //	trip ticks=K                     tell all nodes the round-trip time
 //	link node=I peer=J [backlog=B] [trip=K] [busy] [degraded]
 //	                                 give I's link to J flow control, with a window of 1,000 bytes and 10,000 bytes a
@@ -198,6 +199,9 @@ func (tr *trace) run(t *testing.T, d *datadriven.TestData) {
 		}
 	case "invite":
 		nd.r.SetNewlyInvited(true)
+	case "never-member":
+		hidden.In(nd.r).NeverMember()
+		tr.c.collect(nd)
 	case "trip":
 		for _, nd := range tr.c.nodes {
 			nd.r.RoundTrip(arg("ticks", 0))

@@ -75,7 +75,7 @@ import (
 // Objects Without Stable Storage, DISC 2017. In that paper nothing is durable. Here each node's vector is durable, so
 // only a damaged disk starts a new incarnation.)
 //
-// recovery_quorum.go extends the argument to membership changes.
+// recovery_quorum.go extends the argument to membership changes, and recovery_joiner.go covers a node that was never added.
 //
 // # When recovery cannot finish
 //
@@ -100,6 +100,7 @@ type recovery struct {
 	state        recoveryState
 	startup      startupCheck
 	newlyInvited bool // see Replica.SetNewlyInvited
+	neverMember  bool // NeverMember has ended a recovery since the start
 }
 
 // recoveryHost forwards the effects of recovery to the proposer and the mode.
@@ -163,10 +164,11 @@ func (rc *recovery) noteIncarnations(m *wire.Message) {
 // does. This replica must have requested that number and then forgotten it, so it may have lost other records too.
 func (rc *recovery) onOwnIncarnation(number uint64, m *wire.Message) {
 	own, counter := rc.incarnations.own(), number>>32
+	isNew := rc.c.Fresh || rc.newlyInvited || rc.neverMember
 	switch {
 	case own != 0 && counter == own>>32 && (!rc.state.on() || rc.state.lsn != 0):
 		rc.adoptIncarnation(number)
-	case rc.c.Join && !rc.state.on() && !rc.members.voters.has(rc.self) && (rc.c.Fresh || rc.newlyInvited):
+	case rc.c.Join && !rc.state.on() && !rc.members.voters.has(rc.self) && isNew:
 		// A read replica that has started over on an empty directory simply adopts its earlier incarnation number,
 		// because it has no votes to lose. It knows that only if it has created the directory or was invited since it
 		// started. Otherwise it could be a voter that was rolled back to before its promotion.

@@ -297,7 +297,11 @@ func (p *proc) mayRecover() bool {
 		return true
 	}
 	knowsPeers := p.joined() || w.k.Nodes > 1
+	partlyAdded := w.k.Standing && p.joined() && p.groupsAsVoter() > 0
 	return knowsPeers && !slices.ContainsFunc(w.oracles, func(o *oracle) bool {
+		if partlyAdded && !o.newest().Used(p.id) { // the group invites it
+			return false
+		}
 		prepare, accept := o.sizes(o.newest())
 		return !o.newest().Has(p.id) || min(prepare, accept) == 1
 	})

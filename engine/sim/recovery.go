@@ -202,6 +202,9 @@ func (p *proc) onRecoveryEvent(g wire.GroupID, e *paxos.Event) {
 		p.lossState.olderCopy = p.lossState.olderCopy && p.lossState.recovering != 0
 		p.lossState.doomed = p.lossState.doomed && (p.lossState.recovering != 0 || p.lossState.tornTail)
 		c["suspects healed"]++
+		if !p.lossState.tornTail && !p.w.oracles[g-1].hasHad(p.id) {
+			c["recoveries in a group that has yet to add the node"]++
+		}
 		if p.lossState.lostData {
 			c["damaged logs healed"]++
 			// The node may prepare a forgotten ballot again. No quorum has promised one above those that it has recovered.

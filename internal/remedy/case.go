@@ -67,7 +67,7 @@ type Case struct {
 	Flags
 
 	NeedsPeers  bool // a peer's answer has begun the recovery, so AcceptTornTail would not end it
-	PartlyAdded bool // the node is a voter of only some groups, and the others do not answer it
+	PartlyAdded bool // the node is a voter of only some groups, and the others may be unable to invite it
 
 	// The remaining fields only appear in the text.
 	Path        string // the file or directory that Cause refers to

@@ -5,6 +5,7 @@
 //	handshake.go   the identity handshake, and the cluster UUID
 //	members.go     what the handshake knows about the members, and the checks before they change
 //	invitation.go  the invitations that let joining nodes take part
+//	rejoin.go      the invitations into single groups, for a node that has lost its data while it was joining
 //	levels.go      the cluster's level and state machine version
 //	schema.go      the check of a typed state machine's build
 //	fence.go       stopping a node that has started a second cluster
@@ -72,6 +73,8 @@ type Group interface {
 
 	// VotesLost puts the replica into recovery before it handles another frame.
 	VotesLost(why string)
+	// NeverMember ends the recovery of a replica that the group has never had as a member.
+	NeverMember()
 	// Dismiss tells the replica that this node has been removed.
 	Dismiss()
 	// Propose proposes a directive, and calls done once it has succeeded or failed.

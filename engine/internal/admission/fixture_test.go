@@ -53,6 +53,7 @@ func (f *fixture) Ready() error { return f.unready }
 type fakeGroup struct {
 	node            *Controller
 	endProposal     func()
+	beforeBarrier   func() // may be nil
 	members         replica.Members
 	leader          wire.NodeID
 	removed, cutOff bool // if cutOff is set, every barrier fails
@@ -60,6 +61,7 @@ type fakeGroup struct {
 	applied         wire.Slot
 	hash            uint64
 	proposed        int
+	neverMember     bool
 	divergence      *apply.Divergence
 	chosen          wire.Slot
 	expected        adminapi.Sample
@@ -72,6 +74,7 @@ func (g *fakeGroup) Removed() bool             { return g.removed }
 func (g *fakeGroup) Applied() wire.Slot        { return g.applied }
 func (g *fakeGroup) Version() int              { return g.version }
 func (g *fakeGroup) VotesLost(string)          { g.losses++ }
+func (g *fakeGroup) NeverMember()              { g.neverMember = true }
 func (g *fakeGroup) Dismiss()                  { g.removed = true }
 func (g *fakeGroup) ReadBarrier(fn func())     { g.Barrier(fn) }
 func (g *fakeGroup) LacksSchema() bool         { return false }
@@ -97,6 +100,9 @@ func (g *fakeGroup) Sample(_ bool, fn func([]adminapi.Sample)) {
 }
 
 func (g *fakeGroup) Barrier(fn func()) {
+	if g.beforeBarrier != nil {
+		g.beforeBarrier()
+	}
 	if !g.cutOff {
 		fn()
 	}

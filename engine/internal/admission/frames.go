@@ -20,7 +20,7 @@ func (a *Controller) Receive(h wire.Header, f *wire.Buffer) (pass bool) {
 		return false
 	case a.registry != nil && !a.invited(h, f):
 		return false
-	case h.Kind == wire.KindInviteCheck, h.Kind == wire.KindInviteCheckAck:
+	case h.Kind == wire.KindInvite, h.Kind == wire.KindInviteCheck, h.Kind == wire.KindInviteCheckAck:
 		a.handle(g, f)
 		return false
 	case h.Kind == wire.KindSnapChunk:
@@ -28,7 +28,7 @@ func (a *Controller) Receive(h wire.Header, f *wire.Buffer) (pass bool) {
 	case h.Kind == wire.KindMembers:
 		return g.Members().Hears(h.From) || a.registry == nil || a.registry.Belongs(h.From)
 	}
-	return h.Kind != wire.KindInvite
+	return true
 }
 
 // handle acts on a message that is meant for the Controller, and reports whether f is one.
@@ -40,8 +40,14 @@ func (a *Controller) handle(g *group, f *wire.Buffer) bool {
 		if g.Members().Hears(m.From) {
 			a.receiveHashes(g, m.From, m.Hashes())
 		}
+	case wire.KindInvite:
+		a.receiveGroupInvite(g, &m)
 	case wire.KindInviteCheck:
-		a.answerInviteCheck(g, m.From, inviteeOf(&m))
+		if x := inviteeOf(&m); x.node == m.From {
+			a.inviteToGroup(g, x)
+		} else {
+			a.answerInviteCheck(g, m.From, x)
+		}
 	case wire.KindInviteCheckAck:
 		if a.Knows(m.From) {
 			a.receiveInviteCheckAck(g.id, inviteeOf(&m))

@@ -31,6 +31,7 @@ type Peers struct {
 // schedule says when each part of Step is due. Only Step may use the fields other than news and wake.
 type schedule struct {
 	poll, levels, hashes int64 // by Host.Now
+	rejoin               int64 // the same; it causes no wakeup of its own
 	polls, hashRounds    int
 	quiet                int    // consecutive polls with nothing to do
 	waits                string // the last result of Waits
@@ -78,6 +79,10 @@ func (a *Controller) Step(peers Peers) time.Duration {
 		s.hashes = now + int64(a.c.HashInterval)
 		s.hashRounds++
 		a.exchangeHashes(s.hashRounds)
+	}
+	if now >= s.rejoin {
+		s.rejoin = now + int64(rejoinInterval)
+		a.askForGroups()
 	}
 	divergences := int64(never)
 	if a.stepDivergences() {

@@ -47,6 +47,13 @@ func (v *votes) set(s State, groups ...*group) (changed bool) {
 	return v.move(s, groups...)
 }
 
+// of returns the state of g.
+func (v *votes) of(g *group) State {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return g.state
+}
+
 // lose counts a loss that all groups are about to be told of.
 func (v *votes) lose(groups []*group) {
 	v.mu.Lock()

@@ -108,6 +108,8 @@ func (l *Loop) handle(e *event) {
 		l.core.Doubt(e.why)
 	case eventDismissed:
 		l.core.Dismiss()
+	case eventNeverMember:
+		l.controls.NeverMember()
 	case eventIntroduce:
 		l.core.Introduce(*e.members)
 	case eventUUIDProposed:

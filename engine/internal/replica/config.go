@@ -171,6 +171,7 @@ type coreControls interface {
 	HoldChange()
 	ReleaseChange(refusal string)
 	CancelJoin(wire.NodeID) (paxos.Outcome, error)
+	NeverMember()
 	ProbeDisk()
 	ExpectCounter(uint32)
 	TooHigh(wire.Ballot) bool

@@ -30,6 +30,7 @@ const (
 	eventRetire                        // the node is about to close
 	eventVotesLost                     // the replica may have lost votes; why holds the reason
 	eventDismissed                     // a member has reported in the handshake that this node was removed
+	eventNeverMember                   // a member has confirmed that the group has never had this node
 	eventIntroduce                     // a joining node has found the members
 	eventUUIDProposed                  // the proposal of the cluster UUID has completed
 	eventSaving                        // a snapshot of slot is being written
@@ -294,6 +295,10 @@ func (l *Loop) LossesHandled() uint64 { return l.lossReports }
 
 // Dismiss reports that a member has said in the handshake that this node was removed.
 func (l *Loop) Dismiss() { l.put(event{kind: eventDismissed}) }
+
+// NeverMember reports that a member has confirmed that the group has never had this node, which therefore has no votes to
+// recover.
+func (l *Loop) NeverMember() { l.put(event{kind: eventNeverMember}) }
 
 // Introduce tells a joining replica who the members are; see paxos.Replica.Introduce.
 func (l *Loop) Introduce(members []wire.Member) {

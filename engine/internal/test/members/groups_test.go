@@ -73,3 +73,38 @@ func testAdditionsReachGroup1First(t *testing.T) {
 	ensure(c, 1, 1, paxos.Change{Remove: 4})
 	refused(paxos.Change{Promote: 4}, "group 1 has removed node 4")
 }
+
+// TestJoinerLosesDirectoryHalfway empties a node that two of four groups have added. It must recover its votes in those
+// two, and join the others.
+func TestJoinerLosesDirectoryHalfway(t *testing.T) {
+	const groups = 4
+	c := rig.NewCluster(t, 3, true, func(c *engine.Config) { c.Groups = groups })
+	c.Propose("a")
+	c.AwaitUUID()
+	cfg := newcomer(t, 4)
+	cfg.Groups = groups
+	cfg.Join = true
+	cfg.Bootstrap = true
+	self := wire.Member{Node: 4, Addr: cfg.Listener.Addr().String()}
+	cfg.Members = map[wire.NodeID]string{1: c.Members[1], 4: self.Addr}
+	n := openForTest(t, cfg) // without JoinVia, so that the join stops where the test wants
+	ensure(c, 1, 1, paxos.Change{Add: self})
+	ensure(c, 1, 2, paxos.Change{Add: self})
+	closeForRestart(t, n, cfg)
+
+	cfg = newcomer(t, 4, c.Members[1])
+	cfg.Groups = groups
+	c.Must(cfg.Listener.Close())
+	cfg.Listener = nil
+	cfg.Listen = self.Addr
+	n = openForTest(t, cfg)
+	awaitReady(t, n, "<nil>")
+	for i, g := range rig.Groups(n) {
+		if !rig.Stages(g).Loop.Members().Newest().Has(4) {
+			t.Errorf("group %d has the members %v", i+1, g.Members())
+		}
+		if i < 2 && g.Status().Incarnation == 0 {
+			t.Errorf("the node votes again in group %d without a recovery", i+1)
+		}
+	}
+}
