@@ -1,9 +1,11 @@
 package engine
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
+	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -31,6 +33,30 @@ type GroupsMembers struct {
 	Members      map[wire.NodeID]string `json:"members"`
 	ReadReplicas map[wire.NodeID]string `json:"read_replicas,omitempty"`
 	Groups       []wire.GroupID         `json:"groups"`
+}
+
+// unfinishedChanges returns the membership changes that only some groups have made. It returns nil if this node has left a
+// group or has yet to join one, because it does not follow that group's changes.
+func (n *Node) unfinishedChanges() []adminapi.Unfinished {
+	var configs []wire.Membership
+	for _, g := range n.groups {
+		m := *g.loop.Members().Newest()
+		if g.loop.Status().Removed || !m.Has(n.c.Node) && !m.HasReadReplica(n.c.Node) {
+			return nil
+		}
+		m.Members = g.withAddrs(m.Members)
+		m.ReadReplicas = g.withAddrs(m.ReadReplicas)
+		configs = append(configs, m)
+	}
+	return adminapi.UnfinishedChanges(configs)
+}
+
+// withAddrs returns a copy of members with the addresses that [Group.Members] shows.
+func (g *Group) withAddrs(members []wire.Member) (list []wire.Member) {
+	for _, m := range members {
+		list = append(list, wire.Member{Node: m.Node, Addr: cmp.Or(g.addr(m.Node), m.Addr)})
+	}
+	return list
 }
 
 // groupsStatus returns the node's GroupsStatus without waiting for any state machine.

@@ -83,6 +83,7 @@ func (h serverHost) Health() *adminapi.Report {
 	r.Resources = n.headroom.Resources()
 	r.RefusesGrowth = n.headroom.GroupsAtCeiling() > 0
 	r.Joining = n.sponsor.List()
+	r.Unfinished = n.unfinishedChanges()
 	if err := n.Ready(); err != nil {
 		r.NotReady = err.Error()
 	}

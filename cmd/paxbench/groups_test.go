@@ -215,7 +215,7 @@ func TestMembersOfAllGroups(t *testing.T) {
 	// simulates a command that was killed after changing one group
 	c.change("[1 2 3 4]", append(add, "--group", "1")...)
 	if s := statusUntil(t, c.addrs[2], exitAttention); !strings.Contains(fmt.Sprint(s.Attention),
-		"group 1 is configured with different members than the rest") {
+		"the change 'add 4="+joins+"' has not reached 4 of 5 groups") {
 		t.Errorf("%v", s.Attention)
 	}
 	every := func(outcome string, args ...string) {
@@ -230,6 +230,11 @@ func TestMembersOfAllGroups(t *testing.T) {
 	}
 	every(outcomeDone, add...)
 	every(outcomeDone, add...) // repeating a completed change succeeds
+	c.change("[2 3 4]", "remove", "1", "--group", "1")
+	if s := statusUntil(t, c.addrs[2], exitAttention); !strings.Contains(fmt.Sprint(s.Attention),
+		"paxbench members remove 1 --targets") {
+		t.Errorf("%v", s.Attention)
+	}
 	every(outcomeDone, "remove", "1")
 	c.servers[1].end(t)
 	delete(c.addrs, 1)

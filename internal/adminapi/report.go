@@ -29,6 +29,8 @@ type Report struct {
 
 	// Quorums lists the configurations that the groups have or are changing to.
 	Quorums Quorums `json:"quorums,omitempty"`
+	// Unfinished lists the membership changes that only some groups have made. It is empty unless the node knows every group.
+	Unfinished []Unfinished `json:"unfinished,omitempty"`
 	// Unsaved reports that files of a store are gone, so that the state may exist only in the running process.
 	Unsaved bool `json:"unsaved,omitempty"`
 	// Repairs lists the repairs whose files existed at the last status request.

@@ -107,10 +107,5 @@ func (s *Status) groupFindings() (all []Finding) {
 			Do: fmt.Sprintf("replace it with a new node with --groups %d: 'paxbench members add', then 'remove'",
 				g.Count)})
 	}
-	if len(g.Unfinished) > 0 {
-		all = append(all, Finding{What: fmt.Sprintf("%s configured with different members than the rest: a membership "+
-			"change has not reached all groups", admin.GroupList(g.Unfinished)),
-			Do: "run the same 'paxbench members add', 'remove' or 'move' again to continue it"})
-	}
-	return all
+	return append(all, s.unfinishedFindings()...)
 }
