@@ -149,6 +149,9 @@ func (s *search) redial(p *contact) {
 		s.closeIfSilent(p)
 		return
 	}
+	if s.park(p) {
+		return
+	}
 	e := s.book.entries[p.addr]
 	wait := min(redialMin<<min(e.repeats, 16), redialMax)
 	if p.welcome.Leader == 0 {
@@ -157,6 +160,46 @@ func (s *search) redial(p *contact) {
 	if s.now-p.since >= int64(wait) {
 		e.repeats++
 		s.close(p)
+	}
+}
+
+// parkedMax limits the connections that a search keeps open to a node of another cluster.
+const parkedMax = 32
+
+// park keeps the connection p open if it leads to a node of another cluster, and reports whether it did. A balancer that
+// picks the node with the fewest connections would otherwise pick an idle leftover every time.
+//
+// That other cluster may have replaced the client's own, and all stale clients together must not use up its connections. So a
+// search parks them at only one node, and only for as long as a request waits.
+func (s *search) park(p *contact) bool {
+	if s.uuid == "" || p.welcome.belongsTo(s.uuid) || !s.mayPark() {
+		return false
+	}
+	parked := 0
+	for _, other := range s.contacts {
+		if !other.parked {
+			continue
+		}
+		if other.welcome.Node != p.welcome.Node || other.welcome.Founding != p.welcome.Founding {
+			return false
+		}
+		parked++
+	}
+	p.parked = parked < parkedMax
+	return p.parked
+}
+
+func (s *search) mayPark() bool { return s.now-s.since < int64(s.c.Timeout) }
+
+// releaseParked closes the parked connections once their time is up.
+func (s *search) releaseParked() {
+	if s.mayPark() {
+		return
+	}
+	for _, p := range slices.Clone(s.contacts) {
+		if p.parked {
+			s.close(p)
+		}
 	}
 }
 

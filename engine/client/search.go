@@ -101,6 +101,7 @@ type contact struct {
 	// spare is set on the client's current connection if its address may be a load balancer's. The search then opens a
 	// second connection to that address, which may reach another node.
 	spare      bool
+	parked     bool     // the connection leads to another cluster, and only stays open; see park
 	forwarding bool     // the node has been asked to serve this client even if it does not lead
 	asked      int      // the last round in which the node was asked
 	since      int64    // when the dial began, or else when the search started to use the connection
@@ -295,6 +296,7 @@ func (s *search) schedule() {
 // ask starts a new round of the search, and asks every node who the leader is.
 func (s *search) ask() {
 	s.schedule()
+	s.releaseParked()
 	if s.current != nil && s.current.spare {
 		s.do(effectHello, s.current)
 	}
@@ -326,7 +328,7 @@ func (s *search) askOne(addr string) {
 // at returns the contact on which to ask addr, or nil if there is none.
 func (s *search) at(addr string) *contact {
 	for _, p := range s.contacts {
-		if p.addr == addr && (!p.spare || p != s.current) {
+		if p.addr == addr && !p.parked && (!p.spare || p != s.current) {
 			return p
 		}
 	}

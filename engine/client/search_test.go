@@ -39,6 +39,8 @@ type world struct {
 	dials     int
 	attaches  int
 	abandoned int // handshakes that timed out at a working node
+
+	otherClients int // if it is set, each member has so many, and the balancer picks the node with the fewest connections
 }
 
 type timer struct {
@@ -212,7 +214,13 @@ func (w *world) step(e event) {
 	if w.s.state != before {
 		w.seen[w.s.state]++
 	}
-	if len(w.s.contacts) > len(w.nodes)+2 {
+	parked := 0
+	for _, p := range w.s.contacts {
+		if p.parked {
+			parked++
+		}
+	}
+	if len(w.s.contacts)-parked > len(w.nodes)+2 || parked > parkedMax {
 		w.fail("%d connections", len(w.s.contacts))
 	}
 }
@@ -234,7 +242,7 @@ func (w *world) attach(p *contact, from state) {
 func (w *world) dial(a effect) {
 	p, n := a.contact, w.nodes[a.contact.addr]
 	if p.addr == balancerAddr {
-		n = w.backends[w.rng.IntN(len(w.backends))]
+		n = w.balance()
 	}
 	if slices.ContainsFunc(w.s.contacts, func(o *contact) bool { return o != p && o.addr == p.addr && o.dialing }) {
 		w.fail("two concurrent dials to one address")
@@ -252,6 +260,23 @@ func (w *world) dial(a effect) {
 	default:
 		w.after(took, func() { w.step(event{kind: eventDialed, contact: p}) }) // even if p has ended meanwhile
 	}
+}
+
+// balance returns the node to which the load balancer passes a connection.
+func (w *world) balance() *simNode {
+	if w.otherClients == 0 {
+		return w.backends[w.rng.IntN(len(w.backends))]
+	}
+	open := map[*simNode]int{}
+	for _, n := range w.backends[:len(w.members)] {
+		open[n] = w.otherClients
+	}
+	for _, n := range w.conns {
+		open[n]++
+	}
+	working := slices.DeleteFunc(slices.Clone(w.backends), func(n *simNode) bool { return n.down })
+	w.rng.Shuffle(len(working), func(i, j int) { working[i], working[j] = working[j], working[i] })
+	return slices.MinFunc(working, func(a, b *simNode) int { return open[a] - open[b] })
 }
 
 func (w *world) hello(p *contact) {
@@ -445,11 +470,27 @@ func TestBalancerThatPrefersLeftovers(t *testing.T) {
 			members := w.backends[:3]
 			w.backends = w.backends[3:]
 			w.run(3 * w.s.c.Timeout)
+			if len(w.conns) > len(w.nodes)+2 {
+				w.fail("seed %d: the client still holds %d connections", seed, len(w.conns))
+			}
 			w.backends = members
 			w.run(20 * time.Second)
 			if w.v.current == nil {
 				w.fail("seed %d: no node serves the client", seed)
 			}
+		}
+	}
+}
+
+// TestLeastConnections checks that a client gets past an idle leftover node, which the balancer prefers to the busy members.
+func TestLeastConnections(t *testing.T) {
+	for seed := range uint64(100) {
+		w := newWorld(t, seed, time.Millisecond)
+		w.hideBehindBalancer(1)
+		w.otherClients = 20
+		w.run(w.s.c.Timeout / 2)
+		if w.v.current == nil {
+			w.fail("seed %d: no node serves the client", seed)
 		}
 	}
 }
