@@ -126,34 +126,23 @@ func (g *Group) changeMembers(ch paxos.Change, done func(error)) error {
 // submitChange passes ch to the loop. If the leader would refuse it because of group 1, this node first catches up in that
 // group, which may have made the same change a moment ago.
 func (g *Group) submitChange(ch paxos.Change, done func(error)) error {
-	if g.node.admission.CheckOrder(g.id, ch) != nil {
-		if g.ledHere() {
-			return g.node.groups[0].requests.GoReadBarrier(deferredChange{g, ch, done})
+	if g.node.admission.CheckOrder(g.id, ch) == nil {
+		if !g.loop.ChangeMembers(ch, done) {
+			return ErrClosed
 		}
-		// The loop may have become the leader by the time it gets the change, and would refuse it.
-		leader := g.loop.Leader()
+		return nil
+	}
+	if leader := g.loop.Leader(); leader != g.node.c.Node {
 		return &NotLeaderError{Leader: leader, Addr: g.addr(leader)}
 	}
-	if !g.loop.ChangeMembers(ch, done) {
-		return ErrClosed
-	}
+	g.node.admission.CatchUp(func(current bool) {
+		if !current && !g.node.down() {
+			done(fmt.Errorf("%w: cannot read the members of group 1", ErrBusy))
+		} else if !current || !g.loop.ChangeMembers(ch, done) {
+			done(ErrClosed)
+		}
+	})
 	return nil
-}
-
-// deferredChange is a membership change that waits for a read barrier in group 1.
-type deferredChange struct {
-	g    *Group
-	ch   paxos.Change
-	done func(error)
-}
-
-func (d deferredChange) CommandDone(r *CommandResult) {
-	passed := r.Err == nil || errors.Is(r.Err, ErrDiverged)
-	if !passed && !errors.Is(r.Err, ErrClosed) {
-		d.done(fmt.Errorf("%w: cannot read the members of group 1: %v", ErrBusy, r.Err))
-	} else if !passed || !d.g.loop.ChangeMembers(d.ch, d.done) {
-		d.done(ErrClosed)
-	}
 }
 
 // checkChange validates the parts of a membership change that the Paxos core cannot, such as a new node's address. It

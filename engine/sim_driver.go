@@ -314,6 +314,7 @@ func (d *driver) Retire() { d.n.retire() }
 func (d *driver) Close() error {
 	n := d.n
 	n.stop(nil)
+	n.admission.EndCatchUps()
 	var errs []error
 	for _, g := range d.groups {
 		errs = append(errs, g.close())

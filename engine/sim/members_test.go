@@ -8,6 +8,7 @@ import (
 
 	"github.com/paxbench/paxbench/engine/internal/memfs"
 	"github.com/paxbench/paxbench/engine/paxos"
+	"github.com/paxbench/paxbench/internal/test/testutil"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -144,6 +145,31 @@ func TestInvitationByNodeThatLeftAnotherGroup(t *testing.T) {
 	settle()
 	w.addProc(4).start(true)
 	change(p, 0, paxos.Change{Add: wire.Member{Node: 4, Addr: initialAddr(4)}})
+}
+
+// TestWipeDuringJoin wipes a node that only some groups have added, and then injects the usual faults. The node must recover
+// in all groups, without voting twice.
+func TestWipeDuringJoin(t *testing.T) {
+	testutil.Slow(t)
+	const event = "recoveries in a group that has yet to add the node"
+	total := Counts{}
+	for seed := uint64(1); seed <= 12; seed++ {
+		r := Run(Options{Seed: seed, Nodes: 3, Knobs: func(k *Knobs) {
+			withChanges(k)
+			k.Groups = 3
+			k.Clients = max(k.Clients, k.Groups)
+			k.Standing = true
+			k.ReplicaFirst = false
+			k.MissedJoin = true
+		}})
+		if r.Violation != nil {
+			t.Fatal(r.Violation)
+		}
+		total.Add(r.Counts)
+	}
+	if total[event] == 0 {
+		t.Errorf("this event never occurred: %q", event)
+	}
 }
 
 // TestMoveDuringChange moves one of two voters to a copy of its directory, after it has voted for a membership change and

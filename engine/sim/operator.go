@@ -45,14 +45,18 @@ func (w *world) operate() {
 	w.after(w.between(0, 100*time.Millisecond), w.operate)
 }
 
-// missJoin adds a voter to every group while an initial member is down. It then wipes the new voter's disk and restarts
-// both nodes. The member that was down cannot know that the wiped node has ever voted.
+// missJoin adds a voter to all or most groups while an initial member is down. It then wipes the new voter's disk and
+// restarts both nodes. The member that was down cannot know that the wiped node has ever voted.
 func (w *world) missJoin() {
 	w.net.calm = true
 	w.runUntil(w.now+int64(5*time.Second), func() bool { return w.oracles[0].prefix > 2 && !w.awaitsBootstrap() })
 	absent := w.anyProc()
 	absent.crash(false)
-	if added := w.addCalmly(false); added != nil && !w.awaitsBootstrap() && w.tolerates(added) {
+	groups := w.oracles
+	if len(groups) > 1 && w.chance(2) {
+		groups = groups[:len(groups)-1]
+	}
+	if added := w.addCalmlyTo(groups, false); added != nil && !w.awaitsBootstrap() && w.tolerates(added) {
 		w.counts["wiped voters beside a member that missed their addition"]++
 		added.wipeAndBootstrap()
 	}
@@ -60,12 +64,15 @@ func (w *world) missJoin() {
 }
 
 // addCalmly adds one node to every group, on a network without faults. It returns the node, or nil if it gives up.
-func (w *world) addCalmly(readReplica bool) *proc {
+func (w *world) addCalmly(readReplica bool) *proc { return w.addCalmlyTo(w.oracles, readReplica) }
+
+// addCalmlyTo is like addCalmly for the given groups, which start with group 1.
+func (w *world) addCalmlyTo(groups []*oracle, readReplica bool) *proc {
 	w.net.calm = true
 	defer func() { w.net.calm = false }()
 	configs := len(w.oracles[0].configs)
 	for end := w.now + int64(5*time.Second); w.now < end; w.runUntil(w.now+int64(2*w.k.Tick), nil) {
-		i := slices.IndexFunc(w.oracles, func(o *oracle) bool { return len(o.configs) == configs })
+		i := slices.IndexFunc(groups, func(o *oracle) bool { return len(o.configs) == configs })
 		switch {
 		case w.changing():
 		case i < 0:

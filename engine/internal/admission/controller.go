@@ -4,6 +4,7 @@
 //	votes.go       for each group, whether the node may have lost votes
 //	handshake.go   the identity handshake, and the cluster UUID
 //	members.go     what the handshake knows about the members, and the checks before they change
+//	order.go       the rule that a node is added to group 1 first
 //	invitation.go  the invitations that let joining nodes take part
 //	rejoin.go      the invitations into single groups, for a node that has lost its data while it was joining
 //	levels.go      the cluster's level and state machine version
@@ -141,6 +142,7 @@ type Controller struct {
 	confirmed     atomic.Pointer[identity.Levels] // the offer whose read barrier has passed; see confirm
 	votes         votes
 	confirmations confirmations
+	catchUps      catchUps
 	schedule      schedule
 	file          verdictFile
 	divergences   atomic.Int32 // the number of groups in which no majority has decided one
@@ -221,6 +223,7 @@ func (a *Controller) Started(alone bool) error {
 // Close prevents further writes to the node's directory. It does nothing if a is nil.
 func (a *Controller) Close() {
 	if a != nil {
+		a.EndCatchUps()
 		a.closeVerdicts()
 		a.registry.Close()
 	}

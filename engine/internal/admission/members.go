@@ -1,7 +1,6 @@
 package admission
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/paxbench/paxbench/engine/internal/identity"
@@ -124,26 +123,6 @@ func afterBarriers(groups []*group, fn func()) {
 			}
 		})
 	}
-}
-
-// CheckOrder returns an error if group id must not make the change ch, because a node gets a role in another group only
-// while it has that role in group 1. It uses this node's view of group 1, which may lag. A node that has left group 1 has no
-// view, and allows every change, or a group that only such nodes belong to could never change again.
-func (a *Controller) CheckOrder(id wire.GroupID, ch paxos.Change) error {
-	node := max(ch.Add.Node, ch.Promote)
-	if id == 1 || node == 0 {
-		return nil
-	}
-	first := a.groups[0]
-	switch m := first.Members().Newest(); {
-	case first.Removed(), m.Has(node), ch.ReadReplica && m.HasReadReplica(node):
-		return nil
-	case m.HasReadReplica(node):
-		return fmt.Errorf("node %d is only a read replica in group 1: promote it there first", node)
-	case m.Removes(node):
-		return fmt.Errorf("group 1 has removed node %d, or may have used its id before: add a node with a new id", node)
-	}
-	return fmt.Errorf("node %d is not a member of group 1: add it there first", node)
 }
 
 func (a *Controller) leads(g *group) bool { return g.Leader() == a.c.Node }

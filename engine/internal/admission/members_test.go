@@ -174,3 +174,23 @@ func (f *fixture) expectKinds(want ...wire.Kind) {
 		f.t.Errorf("sent %+v, want %v", f.sent, want)
 	}
 }
+
+// TestCatchUpEnds checks that a change that waits for group 1 gets exactly one answer, even if the barrier never passes.
+func TestCatchUpEnds(t *testing.T) {
+	f := newFixture(t, 1, Config{RunID: 1})
+	var results []bool
+	note := func(current bool) { results = append(results, current) }
+	f.CatchUp(note)
+	f.g.cutOff = true
+	f.CatchUp(note)
+	f.run(5 * time.Second)
+	if !slices.Equal(results, []bool{true, false}) {
+		t.Errorf("while the node runs: %v", results)
+	}
+	f.CatchUp(note)
+	f.Close()
+	f.CatchUp(note)
+	if !slices.Equal(results, []bool{true, false, false, false}) {
+		t.Errorf("after Close: %v", results)
+	}
+}

@@ -67,6 +67,7 @@ func (a *Controller) Step(peers Peers) time.Duration {
 		}
 		s.quiet = 0
 	}
+	a.catchUps.expire(now)
 	if now >= s.levels || a.hurries() {
 		s.levels = now + int64(levelInterval)
 		if a.raiseLevels() {
