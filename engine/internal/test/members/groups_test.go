@@ -25,14 +25,20 @@ func TestRiseWaitsForEveryGroup(t *testing.T) {
 			c := rig.NewCluster(t, 3, tcp, b.config(func(c *engine.Config) { c.Groups = 2 }))
 			c.Commit("a")
 			b.swap(c, 1, 1, 2)
-			ensure(c, 1, 1, paxos.Change{Remove: 3})
+			remove := func(g wire.GroupID) { // a leader refuses until it has heard from the restarted nodes
+				testcluster.Eventually(t, "the removal of node 3", func() bool {
+					_, err := c.Nodes[1].Group(g).EnsureMembers(t.Context(), paxos.Change{Remove: 3})
+					return err == nil
+				})
+			}
+			remove(1)
 			time.Sleep(time.Second) // five chances to rise
 			for id, n := range c.Nodes {
 				if levels := rig.Parts(n).Admission.Levels(); levels.Version != 0 {
 					t.Fatalf("node %d has risen to %+v while node 3 votes in group 2", id, levels)
 				}
 			}
-			ensure(c, 1, 2, paxos.Change{Remove: 3})
+			remove(2)
 			c.Stop(3)
 			awaitVersion(c, 1)
 		}))
