@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -101,14 +100,33 @@ func (c *stored) verifyStore() {
 			t.Errorf("node %d has the hashes %x, want %x", id, hashes, c.State.Hashes)
 		}
 	}
-	testcluster.Eventually(t, "the replicas have the same hashes", func() bool { // ticks may change them
-		distinct := map[string]bool{}
-		for _, n := range c.replicas() {
-			hashes, err := readHashes(c.groups(), c.replicaQuery(n))
-			check(t, err)
-			distinct[fmt.Sprint(hashes)] = true
+	for g := range wire.GroupID(c.groups()) {
+		c.awaitCommonHash(g + 1)
+	}
+}
+
+// awaitCommonHash waits until all replicas of a group have shown one and the same hash. Each tick of the store's clock
+// changes it, so they need not show it at the same moment.
+func (c *stored) awaitCommonHash(g wire.GroupID) {
+	c.t.Helper()
+	shownBy := map[uint64]map[wire.NodeID]bool{}
+	replicas := c.replicas()
+	testcluster.Eventually(c.t, "the replicas have the same hash", func() bool {
+		for id, n := range replicas {
+			hashes, err := readHashes(1, func(_ wire.GroupID, req []byte) ([]byte, error) {
+				return n.Group(g).QueryStale(c.ctx, req)
+			})
+			check(c.t, err)
+			hash := hashes[0]
+			if shownBy[hash] == nil {
+				shownBy[hash] = map[wire.NodeID]bool{}
+			}
+			shownBy[hash][id] = true
+			if len(shownBy[hash]) == len(replicas) {
+				return true
+			}
 		}
-		return len(distinct) == 1
+		return false
 	})
 }
 
