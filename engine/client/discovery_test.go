@@ -34,6 +34,7 @@ func testFewClientsSearch(t *testing.T) {
 	for i := range all {
 		all[i] = dial(t, testConfig(f))
 	}
+	synctest.Wait() // the nodes may not have counted the polls of Dial yet
 	before := [3]int{0, f.nodes[1].dialCount(), f.nodes[2].dialCount()}
 	f.lead(0)
 	f.nodes[0].stop()
