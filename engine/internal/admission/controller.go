@@ -131,7 +131,6 @@ type Config struct {
 type Controller struct {
 	c      Config
 	host   Host
-	opened int64
 	groups []*group // indexed by group ID - 1
 
 	// Exactly one of these is set, depending on whether the transport has a handshake.
@@ -152,6 +151,8 @@ type Controller struct {
 	changes     atomic.Uint32 // the number of calls to MembersChanged
 	replicaList atomic.Pointer[replicaList]
 
+	bootstrappedAt atomic.Int64 // by Host.Now; see noteBootstrap
+
 	build buildCheck
 }
 
@@ -169,8 +170,10 @@ type group struct {
 // Open loads or creates the node's identity. The caller then adds the groups, loads their data and calls Started.
 func Open(c Config, host Host) (*Controller, error) {
 	c.HashInterval = cmp.Or(c.HashInterval, hashInterval)
-	a := &Controller{c: c, host: host, opened: host.Now()}
-	a.schedule.start(a.opened)
+	a := &Controller{c: c, host: host}
+	opened := host.Now()
+	a.bootstrappedAt.Store(opened)
+	a.schedule.start(opened)
 	a.file.writing = make(chan struct{}, 1)
 	if c.RunID == 0 {
 		a.exchange = identity.NewExchange(c.Node, c.FS, c.Descriptor)

@@ -24,11 +24,19 @@ import (
 // cluster with the same ID exists.
 const newFor = time.Minute
 
+// noteBootstrap restarts the period newFor while the node has no cluster UUID, because it may wait for days before its
+// bootstrap. Call it before each step that can end that wait.
+func (a *Controller) noteBootstrap() {
+	if uuid, _ := a.UUID(); uuid == 0 {
+		a.bootstrappedAt.Store(a.host.Now())
+	}
+}
+
 // ForeignPeer implements identity.Cluster.
 func (a *Controller) ForeignPeer(peer wire.NodeID, serving bool) {
 	bootstrapped := a.c.AutoBootstrap || a.c.Bootstrap && !a.c.Join
 	isNew := bootstrapped && !a.c.Simulated // a simulated cluster never gets older than newFor
-	age := time.Duration(a.host.Now() - a.opened)
+	age := time.Duration(a.host.Now() - a.bootstrappedAt.Load())
 	if (a.alone() || isNew && age < newFor) && (serving || isNew && a.automatic()) {
 		a.host.Fence(fmt.Sprintf("node %d belongs to a cluster with another UUID in which node %d at this address is "+
 			"or was a member, but this data directory is not that member's", peer, a.c.Node))

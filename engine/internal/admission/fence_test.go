@@ -3,6 +3,7 @@ package admission
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/paxbench/paxbench/wire"
 )
@@ -31,6 +32,21 @@ func TestWhichClusterStops(t *testing.T) {
 		f.ForeignPeer(9, c.serving)
 		if f.fenced != c.stops {
 			t.Errorf("%s: stops: %v", name, f.fenced)
+		}
+	}
+}
+
+// TestNewSinceBootstrap checks that the wait for a bootstrap does not count towards a cluster's age.
+func TestNewSinceBootstrap(t *testing.T) {
+	for age, stops := range map[time.Duration]bool{newFor / 2: true, newFor: false} {
+		f := newFixture(t, 3, Config{RunID: 1, Bootstrap: true, Unattended: true, AwaitsInit: true})
+		f.now += int64(time.Hour)
+		f.RequestBootstrap()()
+		f.LearnedUUID(100, true)
+		f.now += int64(age)
+		f.RequestBootstrap()()
+		if f.ForeignPeer(9, true); f.fenced != stops {
+			t.Errorf("%v after the bootstrap: stops: %v", age, f.fenced)
 		}
 	}
 }

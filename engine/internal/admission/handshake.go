@@ -24,12 +24,14 @@ func (a *Controller) IdentityFor(peer wire.NodeID, asker transport.Standing) tra
 // Admit returns an error if this node must not exchange frames with the peer. It may wait briefly for other handshakes.
 func (a *Controller) Admit(peer wire.NodeID, s transport.Standing) error {
 	defer a.schedule.notify()
+	a.noteBootstrap()
 	return a.registry.Admit(peer, s)
 }
 
 // Check is like Admit, but returns identity.ErrWait instead of waiting.
 func (a *Controller) Check(peer wire.NodeID, s transport.Standing) error {
 	defer a.schedule.notify()
+	a.noteBootstrap()
 	return a.registry.Check(peer, s)
 }
 
@@ -46,6 +48,7 @@ func (a *Controller) Reconnect(peers []wire.NodeID) {
 // finds peers from another cluster that connected before the UUID was chosen. Afterwards, it polls only peers that are
 // joining or whose role has changed. Peers that were rejected are left out unless refused is set.
 func (a *Controller) poll(peers Peers, refused bool) {
+	a.noteBootstrap()
 	a.registry.Review(peers.Ask, peers.Disconnect)
 	if a.registry.RetrySave() {
 		return
@@ -120,5 +123,6 @@ func (a *Controller) AwaitsInit() bool { return a.registry != nil && a.registry.
 // RequestBootstrap asks for the cluster to be created, until the caller withdraws the request. It needs a handshake.
 func (a *Controller) RequestBootstrap() (withdraw func()) {
 	defer a.schedule.notify()
+	a.noteBootstrap()
 	return a.registry.RequestBootstrap()
 }
