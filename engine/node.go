@@ -54,6 +54,8 @@ type Node struct {
 	pool      sched.Pool // runs the appliers and the snapshot receivers
 	duties               // everything beside the path of a command
 
+	firstObstacle atomic.String // what createFirst last waited for
+
 	// What the groups share.
 	nodeBudget
 	limits        Limits

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/paxbench/paxbench/engine/internal/replica"
-	"github.com/paxbench/paxbench/internal/adminapi"
 	"github.com/paxbench/paxbench/wire"
 )
 
@@ -77,7 +76,7 @@ func (n *Node) caughtUp() error {
 	}
 	if why := n.admission.Waits(); why != "" {
 		if n.admission.AwaitsInit() {
-			return adminapi.NoClusterError(why)
+			return n.noCluster(why)
 		}
 		return errors.New(why)
 	}

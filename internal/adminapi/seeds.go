@@ -33,8 +33,8 @@ type SeedQuery struct {
 // join, it returns the others, and otherwise nil. It fails if the node may join none yet. Package engine sets it.
 var OwnAddrs func(ctx context.Context, q SeedQuery) ([]string, error)
 
-// Ask calls ask for all addresses at once, and records the answers. One without a UUID replaces none that has one. If quick is set, it does not wait for an
-// address that an answer lists as a member's.
+// Ask calls ask for all addresses at once, and records the answers. An address that has shown a UUID keeps that answer until
+// it shows one again. If quick is set, Ask does not wait for an address that an answer lists as a member's.
 func (s Seeds) Ask(ctx context.Context, addrs []string, quick bool, ask func(context.Context, string) CensusAnswer) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

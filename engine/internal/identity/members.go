@@ -83,10 +83,10 @@ func (st *state) mayDismiss(peer wire.NodeID, s transport.Standing) bool {
 
 // checkClaim looks for evidence that this node has accidentally started a second cluster, after losing its data or
 // being restored from an old copy. The evidence comes from the members of the real cluster, which keep dialing this
-// node's address.
+// node's address. A node that awaits init has started nothing, even if it is the only initial member.
 func (d *decision) checkClaim(s transport.Standing) {
 	const claims = flagClaims | transport.Closed
-	if !d.v.running || s.Flags&(claims|transport.Empty) != claims || d.recovering || d.unverified() {
+	if !d.v.running || s.Flags&(claims|transport.Empty) != claims || d.recovering || d.unverified() || d.awaitsInit() {
 		return
 	}
 	switch v := &d.v; {

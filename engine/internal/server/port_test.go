@@ -92,6 +92,8 @@ func TestAdminIsChecked(t *testing.T) {
 	}{
 		{certs.Write, "members remove 2", wire.StatusForbidden},
 		{certs.Write, "transfer 2", wire.StatusForbidden},
+		{certs.Read, "bootstrap", wire.StatusForbidden},
+		{certs.Write, "bootstrap", wire.StatusForbidden},
 		{certs.Read, "metrics?reset=1", wire.StatusForbidden},
 		{certs.Admin, "members remove two", wire.StatusInvalid},
 		{certs.Admin, "transfer 0", wire.StatusInvalid},

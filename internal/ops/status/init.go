@@ -1,6 +1,7 @@
 package status
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/paxbench/paxbench/internal/remedy"
@@ -21,6 +22,12 @@ func (s *Status) initFinding() Finding {
 	if len(s.dialerFindings()) > 0 {
 		return Finding{What: "no writes: the data directory is empty, but its cluster exists",
 			Do: remedy.For(remedy.Case{Cause: remedy.AwaitsOwnCluster}).String()}
+	}
+	for _, m := range s.inspectedNodes() {
+		if m.report != nil && m.report.Start.AloneVia != nil { // init would only wait for it
+			return Finding{What: fmt.Sprintf("no writes: node %d is not ready: %s", m.Node, m.report.NotReady),
+				Do: "start every node in its JoinVia (--join-via), on its original data directory if it has one"}
+		}
 	}
 	if !s.allAnswer() {
 		return Finding{What: "no writes: the members that answer have empty data directories, and have found no cluster",

@@ -74,7 +74,7 @@ func TestBootstrap(t *testing.T) {
 }
 
 // TestFirstNodeWithJoinVia checks that nodes which all have JoinVia form a cluster, and that the first creates no second one
-// after it has lost its directory.
+// after it has lost its directory, even if it is asked to. It must not be fenced either, because it has created nothing.
 func TestFirstNodeWithJoinVia(t *testing.T) {
 	var via, dirs []string
 	for range 3 {
@@ -87,12 +87,16 @@ func TestFirstNodeWithJoinVia(t *testing.T) {
 		dirs = append(dirs, t.TempDir())
 	}
 	nodes := make([]*engine.Node, 3)
-	open := func(i int) {
+	open := func(i int, changes ...func(*engine.Config)) {
 		t.Helper()
-		n, err := engine.Open(engine.Config{
+		c := engine.Config{
 			Node: wire.NodeID(i + 1), Cluster: 77, Dir: dirs[i], Listen: via[i], JoinVia: via, Unattended: i == 0, Bootstrap: i == 0,
 			NewStateMachine: fake.NewTally, SegmentBytes: 1 << 20, Logger: testcluster.Logger(t),
-		})
+		}
+		for _, change := range changes {
+			change(&c)
+		}
+		n, err := engine.Open(c)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -113,6 +117,31 @@ func TestFirstNodeWithJoinVia(t *testing.T) {
 	}
 	awaitCluster()
 	uuid := nodes[0].ClusterUUID()
+	awaitReason := func(text string) {
+		t.Helper()
+		testcluster.Eventually(t, "the first node says: "+text, func() bool {
+			err := nodes[0].Ready()
+			return err != nil && strings.Contains(err.Error(), text)
+		})
+	}
+	refuses := func(text string) {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := nodes[0].Bootstrap(ctx); err == nil || !strings.Contains(err.Error(), text) || nodes[0].Err() != nil {
+			t.Fatalf("Bootstrap: %v; the node: %v", err, nodes[0].Err())
+		}
+	}
+
+	// As the only initial member, without a start flag, it hears of its cluster only by being dialed.
+	nodes[0].Close()
+	dirs[0] = t.TempDir()
+	open(0, func(c *engine.Config) {
+		c.Members = map[wire.NodeID]string{1: via[0]}
+		c.JoinVia, c.Unattended, c.Bootstrap = nil, false, false
+	})
+	awaitReason("has dialed it")
+	refuses("has dialed this node")
 
 	for _, n := range nodes {
 		n.Close()
@@ -121,6 +150,8 @@ func TestFirstNodeWithJoinVia(t *testing.T) {
 	open(0)
 	nodes[0].Close()
 	open(0) // the directory of a node that has only waited must not count as a cluster's
+	awaitReason("does not answer")
+	refuses("does not answer")
 	open(1)
 	open(2)
 	testcluster.Eventually(t, "the first node stops", func() bool { return nodes[0].Err() != nil })
