@@ -24,6 +24,7 @@ func TestRefound(t *testing.T) {
 		}
 	}
 	refused("nodes [2 3] answer", "--yes")
+	refused("add --copy --cluster-id NEW", "--yes")
 	c.kill(2)
 	c.kill(3)
 	refused("the answer was not yes")

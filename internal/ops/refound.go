@@ -99,7 +99,8 @@ func (a *app) refound(ctx context.Context, c *refoundConfig) error {
 	defer p.Close()
 	if c.copied && p.Cluster == p.OldCluster() {
 		return cli.Usagef("--copy needs a --cluster-id other than %d, or nodes and clients could take one cluster for the "+
-			"other. If the old cluster is gone for good, leave out --copy", p.OldCluster())
+			"other: use --copy --cluster-id NEW. The ID can stay only without --copy, if the directories list the members "+
+			"and a majority of them is gone for good", p.OldCluster())
 	}
 	if !c.copied {
 		if err := members.CheckMajorityLost(ctx, p, c.peers); errors.As(err, new(members.UncheckedError)) {

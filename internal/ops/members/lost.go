@@ -25,7 +25,7 @@ func CheckMajorityLost(ctx context.Context, p *engine.Refounding, peers map[wire
 	for _, in := range p.MayBeInForce() {
 		if len(in.Members) == 0 {
 			return UncheckedError{errors.New("nothing was written: the directories do not list the members, so a " +
-				"majority may still be alive; to create a separate cluster from a copy, add --copy")}
+				"majority may still be alive; to create a separate cluster from a copy, add --copy --cluster-id NEW")}
 		}
 		for _, m := range in.Members {
 			if !slices.Contains(p.From, m.Node) {
@@ -55,11 +55,11 @@ func CheckMajorityLost(ctx context.Context, p *engine.Refounding, peers map[wire
 			return fmt.Errorf("nothing was written: nodes %v answer; they are a majority of the %d members and have "+
 				"every acknowledged write. Bring the others back with 'serve --rejoin', or replace them ('members "+
 				"add')."+
-				" To create a separate cluster from a copy, add --copy", answer, len(in.Members))
+				" To create a separate cluster from a copy, add --copy --cluster-id NEW", answer, len(in.Members))
 		case len(answer)+len(unknown) >= majority:
 			return UncheckedError{fmt.Errorf("nothing was written: the directories have no addresses for nodes %v, so a majority may "+
-				"still be alive: give the addresses with --peers, or add --copy to create a separate cluster from a "+
-				"copy", unknown)}
+				"still be alive: give the addresses with --peers, or add --copy --cluster-id NEW to create a separate "+
+				"cluster from a copy", unknown)}
 		}
 	}
 	return nil
