@@ -1,6 +1,7 @@
 // Command counters is a replicated service of expiring counters. Every process serves reads and writes:
 //
 //	for id in 1 2 3; do go run ./examples/counters -id $id & done
+//	go run ./cmd/paxbench init --cluster-id 2026 --targets 127.0.0.1:7001  # only once, to create the cluster
 //	curl -X POST 'localhost:8001/tea?ttl=1m'
 //	curl localhost:8002/tea
 package main
@@ -21,7 +22,7 @@ import (
 )
 
 var config = engine.Config{
-	Cluster: 2026, Unattended: true, Members: map[wire.NodeID]string{}, NewStateMachine: app.NewStateMachine,
+	Cluster: 2026, Members: map[wire.NodeID]string{}, NewStateMachine: app.NewStateMachine,
 	StateMachineVersion: 1, StateMachineVersionMin: 1, // refuses the data of version 0, which had other commands
 }
 

@@ -4,6 +4,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"flag"
 	"fmt"
 	"io"
@@ -21,6 +22,7 @@ import (
 	"time"
 
 	"github.com/paxbench/paxbench/bench/custom"
+	"github.com/paxbench/paxbench/internal/ops/admin"
 	"github.com/paxbench/paxbench/internal/test/testutil"
 	"go.uber.org/atomic"
 )
@@ -54,6 +56,12 @@ func startCluster(t *testing.T) *cluster {
 	for id := 1; id <= 3; id++ {
 		c.start(id)
 		t.Cleanup(func() { c.kill(id) })
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	nodes := admin.Nodes{Cluster: config.Cluster, Addrs: []string{c.host + ":7001"}}
+	if result, err := nodes.Init(ctx); err != nil || !result.Created {
+		t.Fatalf("only init may create the cluster: %+v, %v", result, err)
 	}
 	c.await("the first write", func() bool { _, ok := c.call(1, http.MethodPost, "brief?ttl=0s"); return ok })
 	return c

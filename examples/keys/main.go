@@ -71,7 +71,9 @@ func (s *service) run(dir string, peers map[wire.NodeID]string) error {
 	defer stop()
 	node, err := engine.Open(engine.Config{
 		Node: s.id, Cluster: 2026, Members: peers, Dir: dir, Insecure: s.insecure,
-		Unattended:      true, // the data directory determines whether this is the first start
+		// For a trial only: if all nodes lose their directories, they create an empty cluster. A real service leaves this
+		// out, and runs "paxbench init" once, as examples/counters does.
+		Unattended:      true,
 		NewStateMachine: newStore,
 	})
 	if err != nil {
