@@ -80,7 +80,7 @@ var measuring = map[string]string{
 // otherValues holds valid non-default values for the flags where otherValue cannot derive one from the type. A key is
 // either "flag" or "command flag".
 var otherValues = map[string]string{
-	"batch-interval": "2ms", "cpu-limit": "0.5",
+	"batch-interval": "2ms", "cpu-limit": "0.5", "clean-up": "false",
 
 	"learn": "all", "quorum": "p1=3,p2=1", "auxiliary": "3", "fsync": "never", "conflict": "10%", "arrival": "poisson",
 	"value-size": "32", "dist": "zipf:0.9", "read-mode": "stale", "api": "call", "fault": "kill:leader@1s+1s",

@@ -39,7 +39,7 @@ func inLab(t *testing.T, script string, patterns ...string) {
 			for _ in $(seq 200); do [ -z "$(left)" ] && echo nothing is left && return; sleep 0.1; done
 			left
 		}
-		waitUntil() { until grep -qs "$1" log; do kill -0 $! || exit; sleep 0.02; done; }
+		await() { until grep -qs "$1" log; do kill -0 $! || exit; sleep 0.02; done; }
 		`+script, program)
 	cmd.Dir, cmd.Env = t.TempDir(), append(plainEnv(os.Environ()), "NO_COLOR=1")
 	out, err := cmd.CombinedOutput()
