@@ -86,6 +86,10 @@ func TestReadmeProgram(t *testing.T) {
 	}
 	all := []*process{run("1"), run("2"), run("3")}
 	for _, p := range all {
+		p.out.await(t, "there is no cluster yet")
+	}
+	testutil.Run(t, "../..", "go", "run", "./cmd/paxbench", "init", "--cluster-id", "7", "--targets", addrs[0])
+	for _, p := range all {
 		awaitAnswers(p)
 	}
 	all[2].kill()
