@@ -166,7 +166,7 @@ func TestWrongStore(t *testing.T) {
 	for _, name := range []string{"wal", "snap"} {
 		replace(c.path(1, name), filepath.Join(old, name))
 	}
-	c.Stop(3) // with both peers, the node would recover by itself
+	c.Stop(3)                                      // with both peers, the node would recover by itself
 	for _, c.rebuild = range []bool{true, false} { // a rebuild would hide that the node has lost votes
 		c.refused(1, "the rest of the directory")
 	}
