@@ -310,7 +310,7 @@ func (o *operator) followManual() (saved []string) {
 	o.follow("### Upgrade", "")
 	o.run(`docker build --target build -f deploy/Dockerfile -t $NAME:build .
 docker run --rm --network none $NAME:build sh -c '[ -e go.mod ] && [ ! -e certs ] && [ ! -e deploy/certs/ca.key ]'
-docker run --rm --network none $NAME:$(git rev-parse --short HEAD) version | grep " $(git rev-parse HEAD)"`)
+docker run --rm --network none $NAME:$(git rev-parse --short HEAD) version | grep -F " $(git rev-parse HEAD) (modified) go"`)
 	o.follow("### Restart the nodes", "only='n1 n2'\n")
 	o.expect(1)
 	acknowledged()

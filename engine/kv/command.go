@@ -36,7 +36,7 @@ const (
 	OpOnce
 	OpCompact
 	OpQuota
-	opTick // the locks' operations of package protocol follow, and then those of package upkeep
+	opTick // the operations on locks follow, and then package upkeep's operations
 )
 
 // operations says what each operation may be part of.
